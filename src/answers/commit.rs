@@ -10,9 +10,9 @@ use crate::decide::answers::{AgainstGit, CommitResult, Health, WaitsFor};
 use crate::decide::way_on::WayOn;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::compared::{Position, Prospect};
-use crate::state::head::{Duty, Head, Unnamed};
-use crate::state::running_change::RunningChange;
+use crate::state::repository::head::{Duty, Head, Unnamed};
+use crate::state::runs::compared::{Position, Prospect};
+use crate::state::runs::running_change::RunningChange;
 
 /// The most services that a message names.
 const NAMED_MAX: usize = 3;

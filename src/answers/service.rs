@@ -10,9 +10,9 @@ use crate::decide::answers::{AgainstGit, Health, WaitsFor};
 use crate::decide::plan::{Danger, ServiceKey};
 use crate::problem::Problem;
 use crate::state::StoredKey::{self, Known};
-use crate::state::compared::{Compared, Position, Prospect};
-use crate::state::head::Head;
-use crate::state::running_change::RunningChange;
+use crate::state::repository::head::Head;
+use crate::state::runs::compared::{Compared, Position, Prospect};
+use crate::state::runs::running_change::RunningChange;
 use crate::state::{Attempt, Pause, Record, StateDir, pause};
 
 /// What the engine shows of each service, by name.

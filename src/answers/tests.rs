@@ -8,9 +8,9 @@ use super::service::Stored;
 use super::{CommitAnswer, Scope, ServiceAnswers, ServiceSight};
 use crate::decide::answers::{Health, WaitsFor};
 use crate::decide::plan::ServiceKey;
-use crate::state::compared::{Basis, Compared, Position, Prospect, declarations};
-use crate::state::head::{Duty, Head, HeadService, Unnamed};
-use crate::state::running_change::RunningChange;
+use crate::state::repository::head::{Duty, Head, HeadService, Unnamed};
+use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations};
+use crate::state::runs::running_change::RunningChange;
 use crate::state::{Attempt, Pause, Record};
 use crate::sys::child_record::ChildRecord;
 

@@ -11,7 +11,7 @@ use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile;
-use crate::state::approvals::ApprovalRequest;
+use crate::state::record::approvals::ApprovalRequest;
 use crate::sys::stop::Stop;
 
 /// The `approve` command.

@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 
 use super::live_line::{LiveLine, can_redraw};
 use crate::state::StateDir;
-use crate::state::running_change::RunningChange;
+use crate::state::runs::running_change::RunningChange;
 use crate::status::time::rounded;
 use crate::sys::clock::{Clock, SystemClock};
 

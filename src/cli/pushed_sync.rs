@@ -19,7 +19,7 @@ use crate::push::host::PushPasses;
 use crate::push::protocol::Remedy;
 use crate::reconcile::Report;
 use crate::stacks::source::pushed::PUSH_TRIGGER;
-use crate::state::last_run::Runner;
+use crate::state::runs::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 

@@ -17,7 +17,8 @@ use crate::events::{Concern, EventName, Lasting, OpenProblem};
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::state::StateDir;
-use crate::state::reported::{self, ReportedProblem, ReportedProblems};
+use crate::state::events::reported;
+use crate::state::events::reported::{ReportedProblem, ReportedProblems};
 use crate::status::time::ago;
 
 /// The reader of a sync's output.

@@ -24,7 +24,7 @@ use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::reconcile;
 use crate::reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
-use crate::state::last_run::Runner;
+use crate::state::runs::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;
 use crate::sys::temp::sweep_shared;

@@ -9,7 +9,7 @@ use super::starter;
 use crate::config::{Config, splay};
 use crate::decide::scheduler::Trigger;
 use crate::reconcile::{self, PassRequest, Report, Synced};
-use crate::state::last_run::Runner;
+use crate::state::runs::last_run::Runner;
 use crate::state::{History, StateDir};
 use crate::sys::clock::SystemClock;
 

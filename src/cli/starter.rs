@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::logging;
-use crate::state::last_run::{self, LastRun, Runner};
+use crate::state::runs::last_run;
+use crate::state::runs::last_run::{LastRun, Runner};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
 

@@ -20,7 +20,7 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::{PassRequest, Report, Restart, Synced};
 use crate::stacks::source::target::incoming_config;
 use crate::state::StateDir;
-use crate::state::last_run::Runner;
+use crate::state::runs::last_run::Runner;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
 use crate::{reconcile, sys};

@@ -16,7 +16,8 @@ use crate::docker::reference::{HUB, Named, Reference};
 use crate::docker::registry::{EngineReach, RETRY_PAUSES, RegistryError};
 use crate::problem::Problem;
 use crate::state::StateDir;
-use crate::state::rationed_digests::{self, Answer};
+use crate::state::images::rationed_digests;
+use crate::state::images::rationed_digests::Answer;
 
 /// The interval at which a wait looks for the answer, and for a reason to give up.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

@@ -10,7 +10,7 @@ use crate::decide::plan::ServiceKey;
 use crate::secrets::hide;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::running_change::{ChangeStep, RunningChange};
+use crate::state::runs::running_change::{ChangeStep, RunningChange};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 

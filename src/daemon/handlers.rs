@@ -14,7 +14,8 @@ use crate::decide::scheduler::{First, SchedulerEvent, Task};
 use crate::events;
 use crate::problem::{Cause, Problem};
 use crate::push::host::PushHost;
-use crate::state::{StateDir, anchors};
+use crate::state::StateDir;
+use crate::state::runs::anchors;
 use crate::sys::mutex::locked;
 
 impl Daemon<'_> {

@@ -126,7 +126,8 @@ mod tests {
     use crate::daemon::supervisor::Supervisor;
     use crate::daemon::view::{SharedStatus, View};
     use crate::decide::supervisor::Pauses;
-    use crate::state::{StateDir, skipped};
+    use crate::state::StateDir;
+    use crate::state::runs::skipped;
     use crate::sys::clock::{Clock, SystemClock};
 
     #[test]

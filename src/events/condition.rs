@@ -13,8 +13,8 @@ use crate::decide::outcome::Outcome;
 use crate::decide::repeat::gist;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
-use crate::state::faults::KnownFaults;
-use crate::state::reported::ReportedProblem;
+use crate::state::events::reported::ReportedProblem;
+use crate::state::record::faults::KnownFaults;
 
 /// A problem or a pending change, as one run found it. Free of secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use super::condition::Lasting;
 use super::line::EventName;
 use crate::config::Config;
 use crate::problem::{Cause, free_space};
-use crate::state::event_summary::{Concern, OpenProblem};
+use crate::state::events::event_summary::{Concern, OpenProblem};
 use crate::sys::container;
 use crate::sys::fs::{free_bytes, is_full, total_bytes};
 use crate::text::size::bytes;

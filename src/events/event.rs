@@ -12,8 +12,8 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::version::VersionChange;
 use crate::problem::Problem;
 use crate::state::ServiceLock;
-use crate::state::approvals::ApprovalRequest;
 use crate::state::history::{HistoryEntry, RunStatus, Sighting, StoredProblem, UncheckedImage};
+use crate::state::record::approvals::ApprovalRequest;
 
 /// The action of an operator who pauses a service.
 pub(crate) const PAUSE: &str = "pause";

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
 use crate::secrets::hide;
-use crate::state::faults::Fault;
+use crate::state::record::faults::Fault;
 
 /// All failures of compose services after a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use crate::state::StateDir;
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "event-stream",
-    sources: &["events/stream.rs", "state/event_log.rs", "state/event_summary.rs"],
+    sources: &["events/stream.rs", "state/events/event_log.rs", "state/events/event_summary.rs"],
     words: &["{\"seq\":", "18446744073709551615", "}\n"],
     pace_us: 10,
     read: stream,

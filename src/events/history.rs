@@ -6,7 +6,8 @@ use chrono::{DateTime, Utc};
 use super::event::{Event, RunDetails, RunEvent};
 use crate::decide::outcome::Outcome;
 use crate::state::history::RunEnding;
-use crate::state::{History, StateDir, pass_problems};
+use crate::state::runs::pass_problems;
+use crate::state::{History, StateDir};
 
 /// The history of a service before and after one run.
 pub(super) struct HistoryUpdate<'a> {

@@ -18,7 +18,7 @@ mod stream;
 mod title;
 mod transitions;
 
-pub use crate::state::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
+pub use crate::state::events::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
 pub use condition::Lasting;
 pub(crate) use disks::disks;
 pub(crate) use event::{Aside, PAUSE, Remedy};

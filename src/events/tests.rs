@@ -11,7 +11,7 @@ use crate::config::{self, Config};
 use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;
-use crate::state::event_summary::EventSummary;
+use crate::state::events::event_summary::EventSummary;
 use crate::state::history::{HistoryEntry, UncheckedImage};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::Stamp;

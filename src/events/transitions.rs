@@ -20,9 +20,9 @@ use crate::events::EventLevel;
 use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
-use crate::state::event_summary::{Concern, OpenProblem};
+use crate::state::events::event_summary::{Concern, OpenProblem};
+use crate::state::events::reported::ReportedProblem;
 use crate::state::history::{HistoryEntry, UncheckedImage};
-use crate::state::reported::ReportedProblem;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
 /// outages are shorter.

@@ -12,7 +12,7 @@ use super::select::{alerts_of, raises, resolved};
 use super::text::heading;
 use crate::config::{Config, Notify, NotifyKind};
 use crate::events::{self, EventLevel, EventName, OpenProblem};
-use crate::state::receivers::{Alert, AlertId, AlertStage};
+use crate::state::events::receivers::{Alert, AlertId, AlertStage};
 use crate::sys::env::hostname;
 use crate::text::sanitize::one_line;
 

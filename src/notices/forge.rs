@@ -8,9 +8,10 @@ use super::preset::Message;
 use crate::config::{Config, NotifyKind};
 use crate::decide::outcome::Outcome;
 use crate::state::StoredKey::Known;
-use crate::state::head::Head;
-use crate::state::receivers::PendingStatus;
-use crate::state::{History, StateDir, pushed};
+use crate::state::events::receivers::PendingStatus;
+use crate::state::repository::head::Head;
+use crate::state::repository::pushed;
+use crate::state::{History, StateDir};
 
 /// The state of a commit on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

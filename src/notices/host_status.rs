@@ -15,8 +15,8 @@ use crate::config::Config;
 use crate::decide::answers::CommitResult;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::head::Head;
-use crate::state::receivers::{PendingStatus, ReceiverState, SentStatus};
+use crate::state::events::receivers::{PendingStatus, ReceiverState, SentStatus};
+use crate::state::repository::head::Head;
 use crate::sys::env::hostname;
 use crate::text::sanitize::one_line;
 

@@ -21,7 +21,7 @@ use crate::stacks::resolve::{Resolver, ResolverMemory, Revision};
 use crate::stacks::source::folders::Folders;
 use crate::stacks::source::worktree::{TreeMemory, Worktree};
 use crate::stacks::stack::Stack;
-use crate::state::head::Head;
+use crate::state::repository::head::Head;
 use crate::state::{Loaded, StateDir};
 use crate::sys;
 use run_queue::RunQueue;

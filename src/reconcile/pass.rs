@@ -28,7 +28,7 @@ use crate::stacks::source::open::open_for_plan;
 use crate::stacks::source::repository::{Repository, with_repair_hint};
 use crate::stacks::source::worktree::Worktree;
 use crate::stacks::source::{pushed, target};
-use crate::state::silent_registries;
+use crate::state::images::silent_registries;
 use round::Round;
 
 /// The input of a pass.

@@ -12,8 +12,8 @@ use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
-use crate::state::consent::ConsentRequest;
 use crate::state::history::ContainerEvidence;
+use crate::state::record::consent::ConsentRequest;
 
 /// Log target of the lines that announce a step, as `service: step name (reason)`. The log on a
 /// terminal leaves the reason out, because the final table shows it.

@@ -15,7 +15,8 @@ use crate::events::{self, Concern};
 use crate::problem::Cause;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
-use crate::state::{StateDir, engine_folder};
+use crate::state::StateDir;
+use crate::state::images::engine_folder;
 
 /// The time between two looks at a service that has an unhealthy container, or an open problem of that kind.
 const LOOK_EVERY: Duration = Duration::from_secs(60);

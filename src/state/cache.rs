@@ -1,6 +1,9 @@
 //! The cached model of a stack, so that an unchanged stack costs no compose process. Losing the
 //! cache costs one resolve.
 
+pub(crate) mod folder_files;
+pub(crate) mod footprint;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -8,10 +11,10 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::builds::Recipe;
-use super::footprint::Footprint;
-use super::settings::SettingsPlaces;
+use super::images::builds::Recipe;
+use super::record::settings::SettingsPlaces;
 use crate::sys::fs::Stamp;
+use footprint::Footprint;
 
 /// Age at which a cached model expires.
 const AGE_HOURS_MAX: i64 = 24;

@@ -1,5 +1,8 @@
 //! The part of a record about copies of users' data. Each step is stored before it is taken.
 
+pub(crate) mod restore_target;
+pub(super) mod snapshot_choice;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -7,7 +10,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::ServiceRecord;
-use super::file::is_zero;
+use super::storage::file::is_zero;
 use crate::decide::plan::ServiceKey;
 use crate::sys::folders;
 use crate::text::size::bytes;

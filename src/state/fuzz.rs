@@ -8,31 +8,33 @@ use chrono::{DateTime, Utc};
 
 use super::{ComposeFilesByService, Record, StateDir};
 use crate::fuzz::{Parser, folder, seen};
-use crate::state::{
-    History, anchors, clean_tree, commits, footprint, known_services, local_work, manifests,
-    pass_problems, pause, releases, reported, silent_registries, skipped,
-};
+use crate::state::cache::footprint;
+use crate::state::events::reported;
+use crate::state::images::{manifests, silent_registries};
+use crate::state::repository::{clean_tree, commits, local_work};
+use crate::state::runs::{anchors, pass_problems, skipped};
+use crate::state::{History, known_services, pause, releases};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "state-file",
     sources: &[
-        "state/anchors.rs",
+        "state/runs/anchors.rs",
         "state/known_services.rs",
-        "state/clean_tree.rs",
-        "state/commits.rs",
+        "state/repository/clean_tree.rs",
+        "state/repository/commits.rs",
         "state/history.rs",
         "decide/named.rs",
-        "state/file.rs",
-        "state/footprint.rs",
+        "state/storage/file.rs",
+        "state/cache/footprint.rs",
         "state/pause.rs",
-        "state/local_work.rs",
-        "state/manifests.rs",
+        "state/repository/local_work.rs",
+        "state/images/manifests.rs",
         "state/record.rs",
         "state/releases.rs",
-        "state/reported.rs",
-        "state/silent_registries.rs",
-        "state/skipped.rs",
-        "state/pass_problems.rs",
+        "state/events/reported.rs",
+        "state/images/silent_registries.rs",
+        "state/runs/skipped.rs",
+        "state/runs/pass_problems.rs",
     ],
     words: &[
         "{\"seal\":\"",

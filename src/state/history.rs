@@ -12,11 +12,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::dir::StateDir;
-use super::file::{self, FileFormat, StateFile};
-use super::locks::ServiceLock;
-use super::stored_key::StoredKey;
-pub use super::unchecked_images::UncheckedImage;
+pub use super::images::unchecked_images::UncheckedImage;
+use super::storage::dir::StateDir;
+use super::storage::file;
+use super::storage::file::{FileFormat, StateFile};
+use super::storage::locks::ServiceLock;
+use super::storage::stored_key::StoredKey;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{DetailKind, Reason, ServiceKey, Step, changed_keys_in};
 use crate::decide::version::VersionChange;

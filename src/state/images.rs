@@ -1,18 +1,26 @@
 //! The images that renew pulled, and those of earlier releases. Pruning decides by these two lists;
 //! this module removes nothing.
 
+pub(super) mod builds;
+pub(crate) mod engine_folder;
+pub(crate) mod manifests;
+pub(crate) mod rationed_digests;
+pub(super) mod seen_tags;
+pub mod silent_registries;
+pub(super) mod unchecked_images;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::builds::BuiltImage;
-use super::file::is_zero;
-use super::projects::{Projects, ServiceRecord};
-use super::seen_tags::SeenTag;
+use super::record::projects::{Projects, ServiceRecord};
+use super::storage::file::is_zero;
 use crate::decide::backoff::STALE;
 use crate::decide::plan::ServiceKey;
+use builds::BuiltImage;
+use seen_tags::SeenTag;
 
 /// The image bookkeeping of one service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::dir::{STACKS_MAX, StateDir};
-use super::file::{self, StateFile};
-use super::locks::ServiceLock;
+use super::storage::dir::{STACKS_MAX, StateDir};
+use super::storage::file;
+use super::storage::file::StateFile;
+use super::storage::locks::ServiceLock;
 use super::{CopyStage, Record};
 use crate::problem::Problem;
 use crate::sys::fs::Stamp;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::dir::{StateDir, service_name};
-use super::file::{FileFormat, StateFile, is_zero};
 use super::history::StoredProblem;
+use super::storage::dir::{StateDir, service_name};
+use super::storage::file::{FileFormat, StateFile, is_zero};
 use crate::problem::Problem;
 
 const FOLDER: &str = "leases";
@@ -121,7 +121,7 @@ mod tests {
     use std::path::Path;
 
     use super::{Journal, StateFile};
-    use crate::state::file::render;
+    use crate::state::storage::file::render;
 
     const GOLDEN: &[u8] = include_bytes!("../../tests/golden/lease-journal-v1.json");
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::dir::{StateDir, service_name};
-use super::file::{self, StateFile};
+use super::storage::dir::{StateDir, service_name};
+use super::storage::file;
+use super::storage::file::StateFile;
 use crate::problem::{Cause, Problem};
 use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;

@@ -1,30 +1,48 @@
 //! The record of a service, which describes its current release. A versioned format: a file of a
 //! newer renew is never overwritten, and a broken one never stops a run.
 
+pub(crate) mod approvals;
+pub(super) mod attempt;
+pub(crate) mod consent;
+pub(super) mod delays;
+pub(crate) mod extra_network;
+pub(crate) mod faults;
+pub(super) mod left_down;
+pub(super) mod memory;
+pub(crate) mod move_over;
+pub(super) mod order;
+pub(crate) mod pending;
+pub(super) mod projects;
+pub(super) mod quarantine;
+pub(super) mod secret_values;
+pub(super) mod set_back;
+pub(crate) mod settings;
+pub(crate) mod succession;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::approvals::Approvals;
-use super::attempt::Attempt;
-use super::checksum;
 use super::data::DataRecord;
-use super::delays::Delays;
-use super::file::{self, FileFormat, is_zero};
 use super::images::Images;
-use super::left_down::LeftDown;
-use super::order::RollbackOrder;
-use super::pending::{Pending, SharedTag, use_renew_compose};
-use super::projects::{Projects, ServiceRecord};
-use super::quarantine::{self, Hold, Probation, Quarantine, Quarantines};
-use super::secrets::RecordSecrets;
-use super::settings::StackSettings;
-use super::succession::{Succession, Successor};
+use super::storage::file::{FileFormat, is_zero};
+use super::storage::{checksum, file};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::secrets;
+use approvals::Approvals;
+use attempt::Attempt;
+use delays::Delays;
+use left_down::LeftDown;
+use order::RollbackOrder;
+use pending::{Pending, SharedTag, use_renew_compose};
+use projects::{Projects, ServiceRecord};
+use quarantine::{Hold, Probation, Quarantine, Quarantines};
+use secret_values::RecordSecrets;
+use settings::StackSettings;
+use succession::{Succession, Successor};
 
 /// The format this renew writes. It reads this one and all before.
 const FORMAT: u32 = 1;
@@ -206,7 +224,7 @@ impl Record {
 
     /// Lists the compose services of the current release.
     pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
-        super::projects::services(&self.projects)
+        projects::services(&self.projects)
     }
 
     /// Returns true if something has been deployed and verified, or taken over.
@@ -259,7 +277,7 @@ impl Record {
 
     /// Lets an image stand for one of the same sources that is gone.
     pub(crate) fn replace_image(&mut self, old: &str, new: &str) {
-        super::projects::replace_image(&mut self.projects, old, new);
+        projects::replace_image(&mut self.projects, old, new);
         for copy in &mut self.data.copies {
             let writers = std::mem::take(&mut copy.writers).into_iter();
             copy.writers = writers

@@ -8,11 +8,12 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::data::REGRET;
-use super::dir::StateDir;
-use super::file::{self, StateFile};
-use super::locks::ServiceLock;
-use super::projects::{Projects, ServiceRecord};
 use super::record::Record;
+use super::record::projects::{Projects, ServiceRecord};
+use super::storage::dir::StateDir;
+use super::storage::file;
+use super::storage::file::StateFile;
+use super::storage::locks::ServiceLock;
 use crate::decide::plan::ServiceKey;
 use crate::decide::settings::Block;
 use crate::problem::Problem;
@@ -57,7 +58,7 @@ impl Release {
 
     /// Lists its compose services.
     pub(crate) fn services(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
-        super::projects::services(&self.projects)
+        super::record::projects::services(&self.projects)
     }
 }
 
@@ -120,7 +121,9 @@ pub(crate) fn replace_image(
     new: &str,
 ) -> Result<(), Problem> {
     let mut releases = load(state, lock.service());
-    releases.iter_mut().for_each(|it| super::projects::replace_image(&mut it.projects, old, new));
+    releases
+        .iter_mut()
+        .for_each(|it| super::record::projects::replace_image(&mut it.projects, old, new));
     save(state, lock, releases, usize::MAX)
 }
 

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::answers::{ComposeAnswer, ServiceAnswers};
-use crate::state::running_change::ChangeStep;
+use crate::state::runs::running_change::ChangeStep;
 
 /// The answers for a service.
 #[derive(Debug, Serialize)]

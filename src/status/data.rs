@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::problem::Cause;
-use crate::state::restore_target::release_for;
+use crate::state::data::restore_target::release_for;
 use crate::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
 use crate::text::size::bytes;
 

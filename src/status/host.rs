@@ -13,9 +13,9 @@ use super::service::{ServicePart, ServiceStatus};
 use crate::answers::{CommitAnswer, Scope};
 use crate::problem::Problem;
 use crate::state::SavedWorkEntry;
-use crate::state::head::Head;
 use crate::state::history::ProblemSince;
-use crate::state::last_run::LastRun;
+use crate::state::repository::head::Head;
+use crate::state::runs::last_run::LastRun;
 
 /// The status of this host.
 #[derive(Debug, Default)]

@@ -5,7 +5,8 @@ use serde::Serialize;
 
 use crate::config::Config;
 use crate::problem::Problem;
-use crate::state::{StateDir, pushed};
+use crate::state::StateDir;
+use crate::state::repository::pushed;
 
 /// A pushed commit, and its relation to the branch.
 #[derive(Debug, Serialize)]

@@ -8,7 +8,7 @@ use super::attention::Attention;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
 use crate::config::{Config, Service, callers};
-use crate::state::last_run::Runner;
+use crate::state::runs::last_run::Runner;
 use crate::sys::timers;
 
 /// The silence after which runs count as stopped: an hourly timer has missed two by then.

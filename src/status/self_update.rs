@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::attention::Attention;
 use crate::problem::Problem;
-use crate::state::slot_dir::SlotDir;
-use crate::state::slots::{BadVersion, Installed, SlotName, Slots, TRIAL_MAX, UpdateSearch};
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::self_update::slots::{
+    BadVersion, Installed, SlotName, Slots, TRIAL_MAX, UpdateSearch,
+};
 
 /// The public form of the slots.
 #[derive(Debug, Default, Serialize, Deserialize)]

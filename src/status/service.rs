@@ -18,17 +18,18 @@ use crate::decide::version::{VersionChange, name_and_tag};
 use crate::decide::window::{self, Opening};
 use crate::events::OpenProblem;
 use crate::problem::{Cause, Problem};
-use crate::state::approvals::ApprovalRequest;
-use crate::state::consent::ConsentRequest;
-use crate::state::head::Head;
+use crate::state::containers::left_running;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::last_run::{self, LastRun};
-use crate::state::running_build::RunningBuild;
+use crate::state::record::approvals::ApprovalRequest;
+use crate::state::record::consent::ConsentRequest;
+use crate::state::repository::head::Head;
+use crate::state::runs::last_run::LastRun;
+use crate::state::runs::running_build::RunningBuild;
+use crate::state::runs::{last_run, pass_problems, skipped};
 use crate::state::{
-    History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, known_services, left_running,
-    pass_problems, pause, skipped,
+    History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, known_services, pause,
 };
 
 /// The stored status of one service.

@@ -18,11 +18,12 @@ use crate::answers::EngineSight;
 use crate::config::{Config, risks};
 use crate::events::{self, Concern, OpenProblem};
 use crate::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
-use crate::state::head::Head;
-use crate::state::slot_dir::SlotDir;
-use crate::state::{
-    SavedWorkEntry, StateDir, engine_folder, known_services, local_work, pass_problems,
-};
+use crate::state::images::engine_folder;
+use crate::state::repository::head::Head;
+use crate::state::repository::local_work;
+use crate::state::runs::pass_problems;
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::{SavedWorkEntry, StateDir, known_services};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::fs::is_full;
 use crate::sys::mount_table::is_read_only;

@@ -10,7 +10,8 @@ use super::stray_copies;
 use crate::config::Config;
 use crate::config::discover::{Omission, unclaimed};
 use crate::problem::Cause;
-use crate::state::{Record, StateDir, left_running};
+use crate::state::containers::left_running;
+use crate::state::{Record, StateDir};
 
 /// A warning for each.
 pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> Vec<Attention> {

@@ -11,7 +11,7 @@ use crate::config::{UpdateMode, splay};
 use crate::decide::window::{Opening, opening};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
-use crate::state::slots::{Slots, UpdateSearch};
+use crate::state::self_update::slots::{Slots, UpdateSearch};
 use crate::sys::lock::Lock;
 
 /// The first pause after a failure, and the pause between two requests for the lease.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use semver::Version;
 
 use crate::config::Config;
-use crate::state::slot_dir::SlotDir;
-use crate::state::slots::Installed;
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::self_update::slots::Installed;
 use crate::sys::env;
 use crate::sys::exec::{Exec, Job, replace};
 

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use super::process::own_version;
 use crate::problem::Problem;
-use crate::state::backup::StateBackup;
-use crate::state::slot_dir::SlotDir;
-use crate::state::slots::{Installed, Slots, TRIAL_MAX, TRIES};
+use crate::state::self_update::backup::StateBackup;
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::self_update::slots::{Installed, Slots, TRIAL_MAX, TRIES};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::fs::real;

@@ -6,7 +6,7 @@ use super::download::redirect;
 use super::poller::pause;
 use super::versions;
 use crate::config::UpdateChannel::{Pre, Stable};
-use crate::state::slots::Slots;
+use crate::state::self_update::slots::Slots;
 
 #[test]
 fn the_highest_version_of_the_channel_wins() {

@@ -9,9 +9,9 @@ use super::process::{Package, renew_job};
 use super::updater::Updater;
 use crate::decide::outcome::Outcome;
 use crate::problem::{Cause, Owner, Problem};
-use crate::state::backup::StateBackup;
-use crate::state::slot_dir::SlotDir;
-use crate::state::slots::{Slots, TRIAL_MAX, TRIAL_MIN, TRIES, Trial};
+use crate::state::self_update::backup::StateBackup;
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::self_update::slots::{Slots, TRIAL_MAX, TRIAL_MIN, TRIES, Trial};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::exec::Exec;
 

@@ -14,9 +14,12 @@ use crate::events::{self, Event};
 use crate::git::tags;
 use crate::lease::Slot;
 use crate::problem::{Cause, Problem};
-use crate::state::slot_dir::SlotDir;
-use crate::state::slots::{BadVersion, Installed, SlotName, Slots, Trial, UpdateSearch};
-use crate::state::{History, leases, pass_problems};
+use crate::state::runs::pass_problems;
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::self_update::slots::{
+    BadVersion, Installed, SlotName, Slots, Trial, UpdateSearch,
+};
+use crate::state::{History, leases};
 use crate::sys::child_record::ChildRecord;
 use crate::sys::clock::Clock;
 use crate::sys::container;

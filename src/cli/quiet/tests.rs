@@ -8,7 +8,8 @@ use crate::config::{self, Config};
 use crate::events::{self, Event, Findings, RunEvent};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::state::{StateDir, reported};
+use crate::state::StateDir;
+use crate::state::events::reported;
 
 struct Host {
     _dir: tempfile::TempDir,

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::state::last_run::{LastRun, Runner};
+use crate::state::runs::last_run::{LastRun, Runner};
 use crate::status::time::{ago, minute, rounded};
 use crate::status::{HostStatus, Live, LiveWorkers};
 use crate::sys::container;

@@ -14,7 +14,7 @@ use crate::problem::Cause;
 use crate::reconcile::pause_in_words;
 use crate::stacks::source::target::short;
 use crate::state::StoredKey::Known;
-use crate::state::pending::Pending;
+use crate::state::record::pending::Pending;
 use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{

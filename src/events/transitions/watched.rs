@@ -9,7 +9,7 @@ use crate::events::disks::Disk;
 use crate::events::line::{EventLine, EventName};
 use crate::events::title::Ending;
 use crate::problem::Cause;
-use crate::state::event_summary::{Concern, OpenProblem};
+use crate::state::events::event_summary::{Concern, OpenProblem};
 
 /// The time for which a service must be well before its problem ends, so that a check which flaps is one problem.
 const WELL_FOR: TimeDelta = TimeDelta::minutes(10);

@@ -9,7 +9,7 @@ use crate::notices::courier::{catch_up, is_behind};
 use crate::notices::deliver::Post;
 use crate::notices::forge::{self, CommitState};
 use crate::notices::host_status::{self, Statuses};
-use crate::state::receivers::{PendingStatus, ReceiverState};
+use crate::state::events::receivers::{PendingStatus, ReceiverState};
 use crate::sys::env::hostname;
 use crate::sys::exec::SystemExec;
 use crate::sys::fs::real;

@@ -13,7 +13,7 @@ use crate::push::protocol::{ReleaseSummary, Remedy, no_route};
 use crate::reconcile::{Outcome, Report, ServiceReport};
 use crate::stacks::source::target::short;
 use crate::state::StoredKey::Known;
-use crate::state::pushed::{PushOrder, PushRun};
+use crate::state::repository::pushed::{PushOrder, PushRun};
 use crate::state::{History, StateDir};
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::stop::Stop;

@@ -24,9 +24,9 @@ use crate::push::protocol::{
 use crate::reconcile;
 use crate::reconcile::{PushIntake, bytes};
 use crate::stacks::source::target::short;
-use crate::state::commits;
-use crate::state::pushed::{self, PushOrder, PushRun};
-use crate::state::slot_dir::SlotDir;
+use crate::state::repository::pushed::{PushOrder, PushRun};
+use crate::state::repository::{commits, pushed};
+use crate::state::self_update::slot_dir::SlotDir;
 use crate::status::UpdateStatus;
 use crate::sys::clock::Clock;
 use crate::sys::sha256::{copy_hashing, hex};

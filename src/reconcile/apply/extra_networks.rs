@@ -4,7 +4,7 @@ use super::work::StackWork;
 use crate::docker::engine::{EngineError, State, connect};
 use crate::problem::Problem;
 use crate::reconcile::observe::extra_networks::{Fate, is_for};
-use crate::state::extra_network::{ExtraNetwork, Heir};
+use crate::state::record::extra_network::{ExtraNetwork, Heir};
 
 /// Lists the networks that new containers of these compose services are to get.
 pub(super) fn owed<'w>(work: &StackWork<'w>, names: &[&str]) -> Vec<&'w ExtraNetwork> {

@@ -14,7 +14,8 @@ use crate::docker::engine::{Container, ContainerId, Engine, EngineError, Restart
 use crate::problem::Problem;
 use crate::stacks::model::restart_policy;
 use crate::state::StateDir;
-use crate::state::stopped_orphans::{self, Stage};
+use crate::state::containers::stopped_orphans;
+use crate::state::containers::stopped_orphans::Stage;
 
 /// Stops a container of a `project` for good, and keeps it.
 pub(super) fn stop(

@@ -22,7 +22,7 @@ use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::model::{STOP_GRACE, hooks, stop_grace};
 use crate::stacks::stack::{Stack, Stacks};
 use crate::state::StateDir;
-use crate::state::extra_network::ExtraNetwork;
+use crate::state::record::extra_network::ExtraNetwork;
 
 /// Carries out the plan of one service.
 pub struct Apply<'a> {

@@ -10,7 +10,8 @@ use crate::decide::plan::{Action, Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::renamed_projects::renamed;
-use crate::state::{ServiceLock, StateDir, known_services, left_running};
+use crate::state::containers::left_running;
+use crate::state::{ServiceLock, StateDir, known_services};
 use crate::sys::env;
 
 /// Compose service names by project.

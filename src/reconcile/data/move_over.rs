@@ -13,7 +13,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
 use crate::stacks::model::binds::binds_of;
 use crate::stacks::stack::Stacks;
-use crate::state::move_over::{MoveOver, VacantPlace};
+use crate::state::record::move_over::{MoveOver, VacantPlace};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::files::Files;
 use crate::sys::folders::has_only;

@@ -8,7 +8,7 @@ use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
 use crate::stacks::stack::{Stack, declared};
-use crate::state::succession::Successor;
+use crate::state::record::succession::Successor;
 
 /// The predicted run of a service in this pass.
 #[derive(Default)]

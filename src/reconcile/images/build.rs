@@ -21,7 +21,7 @@ use crate::reconcile::report::PROGRESS_LOG;
 use crate::secrets::hide;
 use crate::stacks::resolve::Resolver;
 use crate::stacks::stack::builds::Source;
-use crate::state::running_build::BuildNotice;
+use crate::state::runs::running_build::BuildNotice;
 use crate::sys::child_record::ChildRecord;
 use crate::sys::exec::ExecError;
 use crate::sys::exec::background::Background;

@@ -7,7 +7,7 @@ use crate::docker::engine::Platform;
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{ImageManifest, RegistryError};
 use crate::reconcile::context::Context;
-use crate::state::manifests;
+use crate::state::images::manifests;
 
 /// The sizes of one image.
 pub(super) struct Sizes<'a> {

@@ -15,7 +15,7 @@ use crate::problem::foreign::engine::{StatusText, shows_health};
 use crate::secrets::hide;
 use crate::stacks::stack::Stacks;
 use crate::state::Record;
-use crate::state::conduct::{Checks, Debt, FailingCheck};
+use crate::state::containers::conduct::{Checks, Debt, FailingCheck};
 use crate::sys::sha256::sha256;
 use crate::text::sanitize::one_line;
 

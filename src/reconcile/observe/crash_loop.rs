@@ -11,7 +11,7 @@ use crate::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
 use crate::docker::engine::{Container, Inspected, State, past_runs};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
-use crate::state::conduct::Conduct;
+use crate::state::containers::conduct::Conduct;
 
 /// The default of `verify.soak`, for a container that may belong to any service or to none.
 pub const USUAL_SOAK: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use crate::docker::engine::{Container, Endpoints, Engine, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
-use crate::state::extra_network::{ExtraNetwork, Heir};
+use crate::state::record::extra_network::{ExtraNetwork, Heir};
 
 /// The places of the fixed addresses in the settings of an endpoint.
 const ADDRESSES: [&str; 2] = ["/IPAMConfig/IPv4Address", "/IPAMConfig/IPv6Address"];

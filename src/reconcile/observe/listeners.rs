@@ -6,7 +6,7 @@ use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerMount, Inspected, State};
 use crate::problem::Problem;
 use crate::state::Listened;
-use crate::state::conduct::Endpoints;
+use crate::state::containers::conduct::Endpoints;
 use crate::sys::ports::InnerPorts;
 use crate::sys::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
 use crate::sys::ports::peers::socket_paths;

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{ContainerFact, ContainerState};
 use crate::docker::engine::{Container, State};
-use crate::state::stopped_orphans::{self, Stage};
+use crate::state::containers::stopped_orphans;
+use crate::state::containers::stopped_orphans::Stage;
 use crate::state::{Record, StateDir};
 
 /// The containers of a service that renew has begun to stop as orphans, by id.

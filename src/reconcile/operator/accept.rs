@@ -13,7 +13,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::{networks, written_files};
 use crate::secrets::{self, hide};
 use crate::stacks::stack::containment::not_allowed;
-use crate::state::commits;
+use crate::state::repository::commits;
 
 /// The accepted dangers of one service.
 #[derive(Debug, Default)]

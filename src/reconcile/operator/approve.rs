@@ -10,7 +10,7 @@ use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
 use crate::secrets;
-use crate::state::approvals::{ApprovalRequest, Approved};
+use crate::state::record::approvals::{ApprovalRequest, Approved};
 use crate::text::sanitize::one_line;
 
 /// Approves the change that waits, in the name of `by`, and returns it. Without an `id` that is the one

@@ -16,8 +16,8 @@ use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
+use crate::state::data::restore_target::release_for;
 use crate::state::data::{ChosenCopies, REPLACES};
-use crate::state::restore_target::release_for;
 use crate::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
 };

@@ -18,8 +18,9 @@ use crate::stacks::source::open::{is_missing, open, open_or_clone};
 use crate::stacks::source::pushed::follows_branch;
 use crate::stacks::source::target;
 use crate::stacks::source::target::TargetChoice;
-use crate::state::pushed::{self, PushedCommit};
-use crate::state::{StateDir, commits, releases};
+use crate::state::repository::pushed::PushedCommit;
+use crate::state::repository::{commits, pushed};
+use crate::state::{StateDir, releases};
 use crate::sys::fs::free_bytes;
 
 /// Time that the remote gets before a push goes on without it.

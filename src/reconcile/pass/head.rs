@@ -11,8 +11,8 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::resolve::reuse;
 use crate::stacks::source::target::{TargetChoice, config_path};
-use crate::state::compared::headline;
-use crate::state::head::{Duty, Head, HeadService, Unnamed};
+use crate::state::repository::head::{Duty, Head, HeadService, Unnamed};
+use crate::state::runs::compared::headline;
 use crate::sys::lock::Lock;
 use crate::sys::sha256::sha256;
 

@@ -10,7 +10,8 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::context::shared_projects::NamesByProject;
 use crate::reconcile::record::opened_files;
-use crate::state::left_running::{self, LeftRunning};
+use crate::state::containers::left_running;
+use crate::state::containers::left_running::LeftRunning;
 use crate::state::{Record, ServiceRecord};
 use crate::sys::path::is_yaml;
 

@@ -15,7 +15,8 @@ use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::images::{pulled_tags, retain};
 use crate::reconcile::record::opened_files;
 use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::{FormerServices, Record, StateDir, departed, known_services};
+use crate::state::containers::departed;
+use crate::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {

@@ -25,8 +25,9 @@ use crate::stacks::source::fetch::Fetched;
 use crate::stacks::source::path_owners::Ownership;
 use crate::stacks::source::target::TargetChoice;
 use crate::stacks::source::worktree::Worktree;
-use crate::state::head::Head;
-use crate::state::{StateDir, commits};
+use crate::state::StateDir;
+use crate::state::repository::commits;
+use crate::state::repository::head::Head;
 use crate::sys::mutex::{Turnstile, locked};
 use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
 

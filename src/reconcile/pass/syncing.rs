@@ -28,7 +28,8 @@ use crate::stacks::source::target::TargetChoice;
 use crate::stacks::source::worktree::Worktree;
 use crate::stacks::source::{download, fetch, pushed, target};
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
-use crate::state::{Silences, StateDir, known_services, silent_registries};
+use crate::state::images::silent_registries;
+use crate::state::{Silences, StateDir, known_services};
 use crate::sys::fs::Stamp;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 

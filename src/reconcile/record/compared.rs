@@ -7,7 +7,7 @@ use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::report::ServiceReport;
 use crate::state::ServiceLock;
-use crate::state::compared::{Compared, Position};
+use crate::state::runs::compared::{Compared, Position};
 
 /// Stores what a run has `found`, or else the error that has ended it before. Returns true if that is news.
 pub(crate) fn store(

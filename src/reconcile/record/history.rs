@@ -18,12 +18,13 @@ use crate::reconcile::observe::local_image::claims_of;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
-use crate::state::compared::{Compared, Position, Prospect};
 use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
 };
-use crate::state::{History, Record, ServiceLock, pushed};
+use crate::state::repository::pushed;
+use crate::state::runs::compared::{Compared, Position, Prospect};
+use crate::state::{History, Record, ServiceLock};
 
 /// Returns true for a warning that `status` keeps until a run no longer has it.
 fn is_lasting(cause: &Cause) -> bool {

@@ -18,8 +18,8 @@ use crate::reconcile::verify::subject::Outset;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
-use crate::state::consent::ConsentRequest;
 use crate::state::history::ContainerEvidence;
+use crate::state::record::consent::ConsentRequest;
 
 /// The fate of the actions of a plan.
 #[derive(Default)]

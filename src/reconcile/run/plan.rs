@@ -34,7 +34,7 @@ use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::builds::Sources;
 use crate::stacks::stack::declared;
 use crate::state::Record;
-use crate::state::succession::Successor;
+use crate::state::record::succession::Successor;
 
 /// The actions of a run, with the facts that they were decided from.
 pub struct Plan {

@@ -10,7 +10,7 @@ use crate::config::Service;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::data::traffic::Traffic;
-use crate::state::compared::Compared;
+use crate::state::runs::compared::Compared;
 use crate::state::{Record, ServiceLock, StateDir};
 use RunKind::*;
 

@@ -17,7 +17,8 @@ use crate::stacks::model::Model;
 use crate::stacks::source::target::may_deploy;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::builds::{Source, Sources};
-use crate::state::{BaseImages, BuiltImage, Recipe, Record, commits};
+use crate::state::repository::commits;
+use crate::state::{BaseImages, BuiltImage, Recipe, Record};
 
 /// Adds the images that are new under a built reference to the record.
 ///

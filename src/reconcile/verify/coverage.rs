@@ -10,7 +10,7 @@ use crate::reconcile::observe::{checks, listeners};
 use crate::stacks::model::routes::Routes;
 use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::Record;
-use crate::state::conduct::Checks;
+use crate::state::containers::conduct::Checks;
 
 /// A gap in the verification of a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,7 @@ use crate::reconcile::observe::crash_loop::{USUAL_SOAK, looping};
 use crate::reconcile::observe::listeners::siblings;
 use crate::stacks::model::routes::Routes;
 use crate::state::Listened;
-use crate::state::conduct::Conduct;
+use crate::state::containers::conduct::Conduct;
 use crate::sys::ports::InnerPorts;
 use crate::sys::ports::inside::{Socket, listening, sockets};
 

@@ -11,7 +11,7 @@ use crate::reconcile::observe::mounted_text::mounted_text;
 use crate::stacks::model::data::{mounted, written_by};
 use crate::stacks::model::hosts::HostNames;
 use crate::state::StateDir;
-use crate::state::conduct::Endpoints;
+use crate::state::containers::conduct::Endpoints;
 
 /// One look from a failing container at the others.
 pub(super) struct Caller<'a> {

@@ -18,7 +18,7 @@ use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::{Observation, listeners};
 use crate::state::StateDir;
-use crate::state::conduct::{Checks, Endpoints};
+use crate::state::containers::conduct::{Checks, Endpoints};
 
 /// A compose service to verify.
 pub struct Subject {

@@ -16,8 +16,8 @@ use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::hosts::HostNames;
-use crate::state::compared::Compared;
-use crate::state::running_change::RunningChange;
+use crate::state::runs::compared::Compared;
+use crate::state::runs::running_change::RunningChange;
 use crate::state::{Record, StateDir};
 
 /// All containers of the host's stacks, and what renew knows of them.

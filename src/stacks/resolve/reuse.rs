@@ -12,7 +12,8 @@ use super::footprint::{env_names, hash};
 use super::spec::StackSpec;
 use crate::git;
 use crate::problem::Problem;
-use crate::state::footprint::{self, Unchanged};
+use crate::state::cache::footprint;
+use crate::state::cache::footprint::Unchanged;
 use crate::state::{Resolved, StateDir};
 use crate::sys::lock::Lock;
 

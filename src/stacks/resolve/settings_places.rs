@@ -2,7 +2,7 @@
 //! compose drops. Pure.
 
 use crate::config::stack_settings::KEY;
-use crate::state::settings::SettingsPlaces;
+use crate::state::record::settings::SettingsPlaces;
 use crate::text::yaml::{Scalar, Yaml, lines};
 
 /// Searches files, given by name and text. `is_own` tells those of the stack from the ones that they

@@ -12,7 +12,8 @@ use crate::config::Config;
 use crate::git::{Commit, Git, Move, ceding};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
-use crate::state::{StateDir, ceded_files};
+use crate::state::StateDir;
+use crate::state::repository::ceded_files;
 use crate::sys::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 

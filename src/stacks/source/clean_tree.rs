@@ -3,8 +3,9 @@
 
 use crate::config::Config;
 use crate::git::{self, Commit, Git, TreePosition, fingerprint};
-use crate::state::clean_tree::{self, CleanTree};
-use crate::state::{StateDir, commits, written_files};
+use crate::state::StateDir;
+use crate::state::repository::clean_tree::CleanTree;
+use crate::state::repository::{clean_tree, commits, written_files};
 use crate::sys::clock::Clock;
 
 /// Returns the position of a working tree that is untouched since [`remember`], or that

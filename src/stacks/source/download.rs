@@ -9,7 +9,8 @@ use crate::clients::Clients;
 use crate::clients::freshness::NoPrograms;
 use crate::git::{self, DOWNLOAD_MAX, Git};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::state::{StateDir, failed_download};
+use crate::state::StateDir;
+use crate::state::repository::failed_download;
 use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Exec, SystemExec};
 

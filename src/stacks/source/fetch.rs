@@ -12,7 +12,8 @@ use crate::clients::remote::RemoteAnswer;
 use crate::config::{Config, Repo};
 use crate::git::{self, Commit, FetchOutcome, Git};
 use crate::problem::{Cause, Problem};
-use crate::state::{StateDir, commits};
+use crate::state::StateDir;
+use crate::state::repository::commits;
 use crate::sys::lock::Lock;
 use crate::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
 

@@ -9,7 +9,8 @@ use crate::docker::own_container::{require_namespace, require_same};
 use crate::git::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::state::{StateDir, pushed};
+use crate::state::StateDir;
+use crate::state::repository::pushed;
 use crate::sys::container::{self, Namespace};
 use crate::sys::env::hostname;
 

@@ -15,7 +15,9 @@ use crate::git::{Git, Move};
 use crate::maps::IntoMap;
 use crate::stacks::model::inside;
 use crate::stacks::model::sharing::named_parents;
-use crate::state::{Record, StateDir, ceded_files, known_services, left_running, written_files};
+use crate::state::containers::left_running;
+use crate::state::repository::{ceded_files, written_files};
+use crate::state::{Record, StateDir, known_services};
 use crate::sys::fs::real;
 
 /// The owners of paths and compose services.

@@ -4,7 +4,8 @@ use crate::config::{Config, PushFollow, Repo};
 use crate::git::{self, Commit, Git, RemotePreview, TreePosition};
 use crate::problem::Problem;
 use crate::state::StateDir;
-use crate::state::pushed::{self, PushedCommit};
+use crate::state::repository::pushed;
+use crate::state::repository::pushed::PushedCommit;
 use crate::sys::lock::Lock;
 
 /// The trigger of a pass that an operator's push started. Such a pass does not fetch: the push has

@@ -17,8 +17,9 @@ use crate::config::{Config, FILE_BYTES_MAX};
 use crate::decide::way_on::WayOn;
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem, Trouble};
-use crate::state::pushed::{PushedCommit, load as load_push};
-use crate::state::{StateDir, commits};
+use crate::state::StateDir;
+use crate::state::repository::commits;
+use crate::state::repository::pushed::{PushedCommit, load as load_push};
 use crate::sys::fs::read_bounded;
 use crate::sys::lock::Lock;
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::config::Config;
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::problem::{Cause, Problem};
-use crate::state::{StateDir, commits};
+use crate::state::StateDir;
+use crate::state::repository::commits;
 
 /// The paths of a commit, if validation had to list them.
 pub type CheckedListing = Option<Arc<Listing>>;

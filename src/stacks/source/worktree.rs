@@ -20,7 +20,8 @@ use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
-use crate::state::{Record, StateDir, torn_files};
+use crate::state::repository::torn_files;
+use crate::state::{Record, StateDir};
 use crate::sys::lock::Lock;
 
 /// The files of a service that may move to the target.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::stacks::model::mounts::writable_by;
 use crate::stacks::model::{Model, inside};
 use crate::state::Record;
-use crate::state::written_files::WrittenFiles;
+use crate::state::repository::written_files::WrittenFiles;
 
 /// The writable mounts in the working tree. One of the whole tree, or of a folder above it, is not among
 /// them: backups and file managers have those, and it would make data of every edit.

@@ -9,7 +9,7 @@ use crate::config::Service;
 use crate::config::discover::{Member, file_in};
 use crate::problem::Problem;
 use crate::stacks::resolve::Resolver;
-use crate::state::folder_files::FolderFiles;
+use crate::state::cache::folder_files::FolderFiles;
 use crate::state::{ServiceLock, StateDir};
 
 /// The files of each stack, relative to `repo.dir`.

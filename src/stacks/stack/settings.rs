@@ -14,7 +14,7 @@ use crate::problem::{Cause, Problem};
 use crate::stacks::model::Model;
 use crate::stacks::model::variables::plain;
 use crate::state::Record;
-use crate::state::settings::SettingsPlaces;
+use crate::state::record::settings::SettingsPlaces;
 use crate::text::suggest::nearest;
 
 /// A stack whose settings are read.

@@ -24,7 +24,7 @@ use crate::stacks::model::providers::refuse_providers;
 use crate::stacks::resolve::settings_places;
 use crate::stacks::resolve::spec::scope_in_tree;
 use crate::state::Record;
-use crate::state::settings::SettingsPlaces;
+use crate::state::record::settings::SettingsPlaces;
 use claims::Claims;
 use copy::CloneCopy;
 use reading::{Reading, Rejection};

@@ -4,8 +4,8 @@ use super::circumstances::Circumstances;
 use crate::config::risks;
 use crate::decide::way_on::WayOn;
 use crate::problem::Cause;
-use crate::state::compared::remove_orphan;
 use crate::state::history::UncheckedImage;
+use crate::state::runs::compared::remove_orphan;
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
 

@@ -14,9 +14,9 @@ use crate::answers::{Incident, IncidentKind, ServiceSight};
 use crate::decide::answers::{Health, WaitsFor};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
-use crate::state::compared::Position;
-use crate::state::head::Head;
 use crate::state::history::{ProblemSince, Sighting};
+use crate::state::repository::head::Head;
+use crate::state::runs::compared::Position;
 use crate::state::{Pause, Record};
 use crate::status::{Live, ServiceStatus};
 

@@ -4,7 +4,7 @@ use super::markup::{Aside, escape};
 use super::{details, tone};
 use crate::answers::ServiceAnswers;
 use crate::decide::answers::AgainstGit;
-use crate::state::running_change::RunningChange;
+use crate::state::runs::running_change::RunningChange;
 use crate::status::ServiceStatus;
 use crate::status::time::{ago, rounded};
 

@@ -12,7 +12,7 @@ use crate::reconcile::run::admit::handover::PredictRun;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
-use crate::state::succession::{Succession, Successor};
+use crate::state::record::succession::{Succession, Successor};
 
 /// Notes the `successors` in the record of a stack that is about to be removed.
 pub fn begin(record: &mut Record, successors: &[Successor]) {

@@ -18,9 +18,10 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::data::Data;
 use crate::stacks::stack::{Stack, declared};
-use crate::state::arrivals::{self, Arrival};
-use crate::state::compared::{Compared, Position, remove_orphan};
-use crate::state::{ServiceLock, StoredKey, left_running};
+use crate::state::containers::arrivals::Arrival;
+use crate::state::containers::{arrivals, left_running};
+use crate::state::runs::compared::{Compared, Position, remove_orphan};
+use crate::state::{ServiceLock, StoredKey};
 use crate::sys::sha256::sha256;
 
 /// Blocks the `actions` that would bring a second writer, assuming that the containers `leaving` give way.

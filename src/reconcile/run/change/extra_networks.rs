@@ -14,7 +14,7 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
-use crate::state::extra_network::{ExtraNetwork, Heir};
+use crate::state::record::extra_network::{ExtraNetwork, Heir};
 
 /// Enters the extra networks of compose services whose containers may be about to go.
 pub fn remember(

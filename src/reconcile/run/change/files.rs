@@ -17,7 +17,7 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::Record;
-use crate::state::pending::StackFiles;
+use crate::state::record::pending::StackFiles;
 
 /// Moves the files of a service, forward only if no veto keeps them. Returns those that are not as the
 /// target has them then. After a failure the run only starts containers.

@@ -18,7 +18,8 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::stacks::model::data::{mounted_by, written_at, written_by};
 use crate::stacks::source::target::position;
-use crate::state::{CopyStage, OrderStage, Record, commits};
+use crate::state::repository::commits;
+use crate::state::{CopyStage, OrderStage, Record};
 
 /// Makes an order stand that restores no data.
 pub fn without_data(

@@ -12,7 +12,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::stacks::source::unmoved::Unmoved;
-use crate::state::extra_network::ExtraNetwork;
+use crate::state::record::extra_network::ExtraNetwork;
 
 /// Actions that are ready to be applied.
 #[derive(Default)]

@@ -18,7 +18,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::{difference, networks, stack_files};
 use crate::reconcile::verify::Verdict;
-use crate::state::compared::{Basis, Compared, Position, Prospect, declarations, headline};
+use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
 use crate::sys::fs::{Stamp, real};
 use crate::sys::path::is_yaml;

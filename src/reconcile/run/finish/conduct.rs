@@ -19,7 +19,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::coverage::waived_check;
 use crate::reconcile::verify::{Verdict, restarting, unhealthy};
 use crate::state::Record;
-use crate::state::conduct::Conduct;
+use crate::state::containers::conduct::Conduct;
 
 /// Adds verdicts for failing containers that this run did not touch. A compose service without a record
 /// gets none, so that it is recorded as it runs; the first such problem is returned.

@@ -11,7 +11,7 @@ use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::state::faults::Fault;
+use crate::state::record::faults::Fault;
 use crate::state::{Quarantine, Record};
 use crate::sys::sha256::sha256;
 

@@ -13,8 +13,9 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::data::is_anonymous;
 use crate::state::Record;
-use crate::state::compared::remove_orphan;
-use crate::state::stopped_orphans::{self, Stage};
+use crate::state::containers::stopped_orphans;
+use crate::state::containers::stopped_orphans::Stage;
+use crate::state::runs::compared::remove_orphan;
 
 /// Returns true if a run leaves the containers of an action as orphans: it has stopped them, or had nothing to do.
 pub fn is_kept(plan: &Plan, action: &Action) -> bool {

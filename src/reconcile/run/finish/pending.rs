@@ -16,7 +16,9 @@ use crate::reconcile::run::targets::{Target, difference, stack_files};
 use crate::stacks::source::path_owners::overlaps;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::{Stack, declared};
-use crate::state::pending::{Declaration, Pending, PendingChange, StackFiles, use_renew_compose};
+use crate::state::record::pending::{
+    Declaration, Pending, PendingChange, StackFiles, use_renew_compose,
+};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
 

@@ -12,7 +12,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::written_files;
 use crate::secrets::hide;
 use crate::state::Record;
-use crate::state::pending::PendingChange;
+use crate::state::record::pending::PendingChange;
 
 /// Compares the record with which a run has begun, the `old` one, with the one that it has stored.
 pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> Questions {

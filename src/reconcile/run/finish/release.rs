@@ -25,7 +25,8 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::{consent, shared_files, written_files};
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::stack::builds::Sources;
-use crate::state::{Probation, Record, departed, releases};
+use crate::state::containers::departed;
+use crate::state::{Probation, Record, releases};
 
 /// Stores the record as it is after this run. An unchanged record causes no write.
 pub fn store(

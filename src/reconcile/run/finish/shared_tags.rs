@@ -9,7 +9,7 @@ use crate::reconcile::record::publish;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::state::pending::SharedTag;
+use crate::state::record::pending::SharedTag;
 use crate::state::{Record, pause};
 
 /// Enters into the `new` record from which images it has taken their tags, for `renew status`.

@@ -28,10 +28,9 @@ use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::stacks::model::Model;
 use crate::stacks::model::hosts::HostNames;
-use crate::state::conduct::Conduct;
-use crate::state::{
-    Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases, torn_files,
-};
+use crate::state::containers::conduct::Conduct;
+use crate::state::repository::torn_files;
+use crate::state::{Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases};
 
 /// The compose services that have failed on probation.
 type Faults = BTreeMap<ServiceKey, (Cause, String)>;

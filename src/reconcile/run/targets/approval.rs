@@ -11,7 +11,7 @@ use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;
 use crate::secrets::hide;
 use crate::state::Record;
-use crate::state::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
+use crate::state::record::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
 
 /// What a run has found out about approvals.
 #[derive(Default)]

@@ -16,7 +16,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::secrets::hide;
 use crate::stacks::stack::declared;
 use crate::state::Record;
-use crate::state::consent::{Consent, ConsentRequest, GivenConsent};
+use crate::state::record::consent::{Consent, ConsentRequest, GivenConsent};
 use crate::sys::env::hostname;
 use crate::sys::sha256::sha256;
 

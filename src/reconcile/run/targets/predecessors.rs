@@ -13,7 +13,8 @@ use crate::reconcile::run::ties::claims;
 use crate::stacks::model::Model;
 use crate::stacks::model::data::{Data, writes};
 use crate::stacks::stack::{Stacks, declared};
-use crate::state::departed::{self, Departed};
+use crate::state::containers::departed;
+use crate::state::containers::departed::Departed;
 use crate::state::{Record, ServiceRecord};
 
 /// A compose service, in the version that has last run.

@@ -6,7 +6,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::settings::{hint_for_name, problem_of};
 use crate::state::Record;
-use crate::state::settings::StackSettings;
+use crate::state::record::settings::StackSettings;
 
 /// The service under the settings of its last run.
 pub fn recorded(scope: RunScope<'_>, record: &Record) -> Service {

@@ -31,7 +31,7 @@ use crate::stacks::source::path_owners::overlaps;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::Stack;
-use crate::state::pending::{Declaration, InactiveChange, StackFiles};
+use crate::state::record::pending::{Declaration, InactiveChange, StackFiles};
 use crate::state::{Record, Resolved, ServiceRecord};
 use crate::sys::sha256::sha256;
 

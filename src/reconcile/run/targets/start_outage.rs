@@ -10,7 +10,7 @@ use crate::docker::engine::has_start_event;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::least_uptime;
 use crate::reconcile::run::scope::RunScope;
-use crate::state::start_outage::StartOutage;
+use crate::state::containers::start_outage::StartOutage;
 
 /// Lists the moved tags that wait. Reads no file and asks nothing unless a tag has moved.
 pub(super) fn waits(at: &Versions<'_>) -> Result<Vec<(Waiter, Why)>, Problem> {

@@ -20,7 +20,7 @@ use crate::reconcile::observe::condition::{KILLED, ORPHANED, TERMINATED};
 use crate::reconcile::record::declared_record;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
-use crate::state::pending::PendingChange;
+use crate::state::record::pending::PendingChange;
 use crate::state::{Attempt, Record};
 use crate::sys::sha256::sha256;
 

@@ -23,7 +23,7 @@ use crate::stacks::model::spelling::of_compose_2;
 use crate::stacks::stack::desired::read_desired;
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::ServiceRecord;
-use crate::state::approvals::{Approvals, ExactTarget};
+use crate::state::record::approvals::{Approvals, ExactTarget};
 use crate::sys::sha256::sha256;
 
 /// A target beside what runs.

@@ -7,7 +7,7 @@ use super::selection::is_yaml_or_env;
 use crate::git::Git;
 use crate::problem::Problem;
 use crate::stacks::source::ceded::Ceded;
-use crate::state::ceded_files::CededFiles;
+use crate::state::repository::ceded_files::CededFiles;
 
 /// The host's content of a ceded file that the index has.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use crate::stacks::resolve::env_file::{BYTES_MAX, Env};
 use crate::stacks::resolve::export::{Export, Opened};
 use crate::stacks::resolve::spec::StackSpec;
 use crate::stacks::resolve::{Resolver, settings_places};
-use crate::state::settings::SettingsPlaces;
+use crate::state::record::settings::SettingsPlaces;
 use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
 use crate::sys::path::{is_yaml, normal};
 use crate::text::dotenv::assignments;

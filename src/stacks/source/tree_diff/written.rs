@@ -21,8 +21,9 @@ use crate::git::{self, Blob, Commit, Move, Written};
 use crate::problem::Problem;
 use crate::stacks::model::mounts::seccomp_profile;
 use crate::stacks::source::ceded::{Ceded, has_compose_name};
-use crate::state::written_files::{self, WrittenFiles};
-use crate::state::{Resolved, ServiceRecord, ceded_files};
+use crate::state::repository::written_files::WrittenFiles;
+use crate::state::repository::{ceded_files, written_files};
+use crate::state::{Resolved, ServiceRecord};
 use crate::sys::lock::Lock;
 use crate::sys::path::normal;
 

@@ -10,7 +10,8 @@ use crate::git::{Move, ceding};
 use crate::problem::Problem;
 use crate::stacks::source::tree_diff::written::RemovedData;
 use crate::stacks::source::unmoved::Unmoved;
-use crate::state::ceded_files::{self, CededFile, CededFiles};
+use crate::state::repository::ceded_files;
+use crate::state::repository::ceded_files::{CededFile, CededFiles};
 use crate::sys::lock::Lock;
 
 impl Worktree<'_> {

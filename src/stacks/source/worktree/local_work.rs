@@ -6,7 +6,8 @@ use super::{Moving, UsedPaths, Worktree};
 use crate::config::{Retention, Service};
 use crate::git::{self, LocalWork, Move, Moves, SavedWork};
 use crate::stacks::source::path_owners::covers;
-use crate::state::{SavedWorkEntry, local_work};
+use crate::state::SavedWorkEntry;
+use crate::state::repository::local_work;
 use crate::sys::lock::Lock;
 
 /// The most edited files that a message names.

@@ -7,7 +7,7 @@ use crate::problem::{Problem, Trouble};
 use crate::stacks::model::Model;
 use crate::stacks::stack::Stack;
 use crate::state::Resolved;
-use crate::state::pending::InactiveChange;
+use crate::state::record::pending::InactiveChange;
 
 /// The inactive compose services of a stack.
 pub fn names(resolved: &Resolved) -> impl Iterator<Item = &String> {

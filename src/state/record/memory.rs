@@ -1,0 +1,44 @@
+//! Conversion of a record into the planner's input. Reads no file.
+
+use std::collections::BTreeMap;
+
+use super::Record;
+use super::projects::{ProjectRecord, ServiceRecord};
+use crate::decide::plan::{Memory, ProjectMemory, ServiceMemory, once_used};
+use crate::maps::IntoMap;
+
+impl Record {
+    /// Returns the part of the record that the planner needs.
+    pub fn memory(&self) -> Memory {
+        let used = self.pending.consent.used.iter().map(|fingerprint| once_used(fingerprint));
+        Memory {
+            projects: self.projects.iter().map(|(n, p)| (n.clone(), project(p))).into_map(),
+            accepted: self.accepted.iter().cloned().chain(used).collect(),
+        }
+    }
+}
+
+fn project(record: &ProjectRecord) -> ProjectMemory {
+    ProjectMemory {
+        topology: record.topology.clone(),
+        services: record.services.iter().map(|(n, s)| (n.clone(), service(s))).into_map(),
+    }
+}
+
+fn service(record: &ServiceRecord) -> ServiceMemory {
+    ServiceMemory {
+        definition: record.compared_sha256().to_owned(),
+        files: record.files.clone(),
+        env: record.env_sha256.clone(),
+        replicas: record.replicas,
+        completed: record.completed,
+        unlike: record.unlike.as_ref().map(|unlike| unlike.how.clone()).unwrap_or_default(),
+        elsewhere: record.elsewhere.clone(),
+        binds_elsewhere: record.binds_elsewhere.clone(),
+        mounted_otherwise: record.other_mounts().into_map(),
+        data_mounts: BTreeMap::new(),
+        rotated_files: Vec::new(),
+        first_seen: record.first_seen.clone(),
+        difference: String::new(),
+    }
+}
