@@ -20,7 +20,7 @@ use super::unlock::HOLDER;
 use super::untrusted_text::one_line;
 use super::{history, output};
 use crate::config::value::duration;
-use crate::git::outgoing::LocalRepository;
+use crate::git::push::outgoing::LocalRepository;
 use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::trust::is_name;

@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::handle::Git;
-use super::login::{self, Login};
-use super::{packs, redact};
+use super::objects::packs;
+use super::redact;
+use super::remote::login;
+use super::remote::login::Login;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, MEND_DISK, Problem, Trouble, free_space};
 use crate::sys;

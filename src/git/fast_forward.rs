@@ -1,7 +1,7 @@
 //! Checks that a target is a fast-forward. Moves nothing.
 
 use super::handle::Git;
-use super::outgoing::WORKING_TREE_TRAILER;
+use super::push::outgoing::WORKING_TREE_TRAILER;
 use crate::problem::{Cause, Problem};
 
 /// Refuses a target that does not descend from the last accepted commit: a replayed old commit, or

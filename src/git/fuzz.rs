@@ -8,27 +8,27 @@ use std::path::{Component, Path};
 
 use ureq::http::Uri;
 
-use super::differences::parse_raw;
-use super::filtered::changed;
-use super::index::{parse_index, parse_sizes};
-use super::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
-use super::names::{flaw_of, is_plain};
+use super::objects::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
+use super::objects::names::{flaw_of, is_plain};
+use super::objects::tracked::Tracked;
 use super::objects::{is_id, parse_batch};
 use super::redact;
-use super::remote_url::{BareUser, Transport, check_url, transport_of};
-use super::signature::{openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw};
-use super::status::settled;
+use super::remote::remote_url::{BareUser, Transport, check_url, transport_of};
+use super::signing::signature::{openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw};
+use super::signing::trust::classify;
 use super::submodules::fetch::resolved;
 use super::submodules::gitmodules::{parse_declared, paths_in, place_of};
-use super::tracked::Tracked;
-use super::trust::classify;
-use super::written::files_of_tree;
+use super::worktree::differences::parse_raw;
+use super::worktree::filtered::changed;
+use super::worktree::index::{parse_index, parse_sizes};
+use super::worktree::status::settled;
+use super::worktree::written::files_of_tree;
 use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "tree-listing",
-        sources: &["git/listing.rs", "git/names.rs", "git/tree.rs"],
+        sources: &["git/objects/listing.rs", "git/objects/names.rs", "git/objects/tree.rs"],
         words: &["100644 blob ", "100755 blob ", "120000 blob ", "160000 commit ", "040000 tree "],
         pace_us: 5,
         read: tree_listing,
@@ -46,7 +46,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "tree-object",
-        sources: &["git/listing.rs", "git/names.rs"],
+        sources: &["git/objects/listing.rs", "git/objects/names.rs"],
         words: &["100644 ", "40000 ", ".GIT", "git~1", ".git.", "\u{200c}"],
         pace_us: 5,
         read: tree_object,
@@ -54,12 +54,12 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "git-words",
         sources: &[
-            "git/differences.rs",
-            "git/filtered.rs",
-            "git/status.rs",
+            "git/worktree/differences.rs",
+            "git/worktree/filtered.rs",
+            "git/worktree/status.rs",
             "git/objects.rs",
-            "git/index.rs",
-            "git/tracked.rs",
+            "git/worktree/index.rs",
+            "git/objects/tracked.rs",
         ],
         words: &[
             "# branch.oid ",
@@ -73,21 +73,21 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "commit",
-        sources: &["git/signature.rs"],
+        sources: &["git/signing/signature.rs"],
         words: &["gpgsig ", "gpgsig-sha256 ", "\n ", "committer ", "mergetag "],
         pace_us: 5,
         read: commit,
     },
     Parser {
         name: "signers",
-        sources: &["git/signature.rs", "git/trust.rs"],
+        sources: &["git/signing/signature.rs", "git/signing/trust.rs"],
         words: &["[GNUPG:] GOODSIG ", "[GNUPG:] BADSIG ", "KBXf", "key has expired"],
         pace_us: 5,
         read: signers,
     },
     Parser {
         name: "remote-address",
-        sources: &["git/command.rs", "git/remote_url.rs"],
+        sources: &["git/command.rs", "git/remote/remote_url.rs"],
         words: &["ext::", "https://", "HTTP://", "ssh://", "git@", "file://", "--upload-pack="],
         pace_us: 5,
         read: remote_address,

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::remote_url::{Transport, transport_of};
+use super::remote::remote_url::{Transport, transport_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::exec::{Exec, Identity, Redirect};

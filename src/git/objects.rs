@@ -1,5 +1,15 @@
 //! Reads commits and files from the object store. Never touches the working tree.
 
+pub(super) mod attributes;
+pub(crate) mod ending;
+pub(super) mod listing;
+pub(super) mod names;
+pub(crate) mod object_format;
+pub(super) mod packs;
+pub mod tracked;
+pub mod tree;
+pub(crate) mod write_out;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -8,10 +18,10 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 
 use super::handle::Git;
-use super::listing::{EntryKind, Listing, TreeEntry};
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::sys::fs::PATH_BYTES_MAX;
+use listing::{EntryKind, Listing, TreeEntry};
 
 /// The mode and content of a path in a commit or in the index.
 #[derive(Debug, Clone, PartialEq, Eq)]

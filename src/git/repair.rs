@@ -6,9 +6,9 @@ use std::path::Path;
 
 use super::command::REF_FORMAT;
 use super::handle::Git;
-use super::object_format::ObjectFormat;
 use super::objects::is_id;
-use super::unreachable::check_fetch;
+use super::objects::object_format::ObjectFormat;
+use super::remote::unreachable::check_fetch;
 use crate::problem::{Cause, Problem};
 use crate::sys::files::Files;
 use crate::sys::temp::TempDir;

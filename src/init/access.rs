@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::draft::{Draft, Keys, absolute};
 use super::output::{Earlier, Output};
-use crate::git::host_keys::SshServer;
-use crate::git::unreachable::mount_for;
+use crate::git::remote::host_keys::SshServer;
+use crate::git::remote::unreachable::mount_for;
 use crate::git::{self, CredentialFiles, Git};
 use crate::problem::foreign::git::has_unknown_authority;
 use crate::problem::{Cause, Problem};

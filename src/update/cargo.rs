@@ -6,7 +6,7 @@ use std::time::Duration;
 use semver::{Version, VersionReq};
 
 use super::download::BINARY_BYTES_MAX;
-use crate::git::tags;
+use crate::git::remote::tags;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::files::Files;

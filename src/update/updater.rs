@@ -11,7 +11,7 @@ use super::process::Package;
 use super::{cargo, self_test, versions};
 use crate::config::{Config, Lease, SELF_LEASE, UpdateMethod, last_good};
 use crate::events::{self, Event};
-use crate::git::tags;
+use crate::git::remote::tags;
 use crate::lease::Slot;
 use crate::problem::{Cause, Problem};
 use crate::state::runs::pass_problems;

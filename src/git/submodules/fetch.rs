@@ -6,12 +6,12 @@ use std::sync::Mutex;
 
 use super::connected::{self, StoreLink};
 use super::gitmodules::place_of;
-use crate::git::fetch::FETCH;
 use crate::git::handle::{DEPTH_MAX, Git, is_git_dir};
-use crate::git::object_format::ObjectFormat;
 use crate::git::objects::Commit;
+use crate::git::objects::object_format::ObjectFormat;
 use crate::git::redact;
-use crate::git::remote_url::{BareUser, check_url};
+use crate::git::remote::fetch::FETCH;
+use crate::git::remote::remote_url::{BareUser, check_url};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use crate::git::handle::Git;
-use crate::git::names::is_plain;
+use crate::git::objects::names::is_plain;
 use crate::problem::Problem;
 
 /// Far above the size of any hand-written `.gitmodules` or configuration.

@@ -6,10 +6,9 @@ use super::connected::{self, StoreLink};
 use super::fetch::resolved;
 use super::gitmodules::{self, place_of};
 use crate::git::handle::Git;
-use crate::git::moves::Move;
-use crate::git::objects::{Blob, Commit, SUBMODULE};
-use crate::git::position::TreePosition;
-use crate::git::tracked;
+use crate::git::objects::{Blob, Commit, SUBMODULE, tracked};
+use crate::git::worktree::moves::Move;
+use crate::git::worktree::position::TreePosition;
 use crate::problem::Problem;
 
 /// A submodule and the commit that it moves to.

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::fleet::{Fleet, LastPush, now};
 use super::link::HostAnswer;
 use super::upkeep::{FleetMember, for_each_host, log_unsaved};
-use crate::git::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
+use crate::git::push::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
 use crate::problem::{Cause, Problem};
 use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, Remedy, RollbackRequest};
 use crate::reconcile::bytes;

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::places::Places;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::git::tree;
+use crate::git::objects::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::model::data::{Data, is_anonymous, writes, written_by};

@@ -6,7 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::decide::plan::{Desired, ServiceKey, is_mismatch_of};
-use crate::git::{Git, Listing, TreeEntry, tree, worktree_hash};
+use crate::git::objects::tree;
+use crate::git::worktree::worktree_hash;
+use crate::git::{Git, Listing, TreeEntry};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;

@@ -10,7 +10,7 @@ use super::{impossible, places};
 use crate::config::{Mode, Service};
 use crate::docker::engine::{Container, State};
 use crate::docker::own_container::require_exchange;
-use crate::git::tree;
+use crate::git::objects::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::model::data::Data;

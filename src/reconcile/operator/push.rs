@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use crate::clients::Clients;
 use crate::config::{self, Config, PushFollow};
-use crate::git::incoming::{self, IncomingPack};
-use crate::git::object_format::ObjectFormat;
+use crate::git::objects::object_format::ObjectFormat;
+use crate::git::push::incoming;
+use crate::git::push::incoming::IncomingPack;
 use crate::git::{self, AllowedSigners, Git, Listing, TreePosition};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::disk_space::bytes;

@@ -10,7 +10,7 @@ use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
-use crate::git::outgoing::WORKING_TREE_AUTHOR;
+use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Resolver;
-use crate::git::write_out::write_out;
+use crate::git::objects::write_out::write_out;
 use crate::problem::Problem;
 
 /// Writes everything at and below `paths` into the new folder `root`.

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::Config;
-use crate::git::{Commit, Git, Move, ceding};
+use crate::git::worktree::ceding;
+use crate::git::{Commit, Git, Move};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::state::StateDir;

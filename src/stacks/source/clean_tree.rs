@@ -2,7 +2,9 @@
 //! Moves nothing.
 
 use crate::config::Config;
-use crate::git::{self, Commit, Git, TreePosition, fingerprint};
+use crate::git;
+use crate::git::worktree::fingerprint;
+use crate::git::{Commit, Git, TreePosition};
 use crate::state::StateDir;
 use crate::state::repository::clean_tree::CleanTree;
 use crate::state::repository::{clean_tree, commits, written_files};

@@ -6,7 +6,7 @@ use super::validate::clone_check;
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::docker::own_container::{require_namespace, require_same};
-use crate::git::clone::CloneLock;
+use crate::git::remote::clone::CloneLock;
 use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;

@@ -33,7 +33,7 @@ pub fn has_upstream(config: &Config, position: &TreePosition) -> bool {
 /// Makes the remote branch readable for a plan; `None` if the host follows no branch.
 ///
 /// # Errors
-/// As [`git::fetch::preview`].
+/// As [`git::remote::fetch::preview`].
 pub fn preview_branch<'a>(
     config: &Config,
     git: &Git<'a>,

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::decide::plan::Action;
-use crate::git::tracked;
+use crate::git::objects::tracked;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;

@@ -5,7 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::config::value::name::normalised_project;
-use crate::git::{Git, tracked};
+use crate::git::Git;
+use crate::git::objects::tracked;
 use crate::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
 use crate::problem::{Cause, Problem};
 use crate::stacks::resolve::env_file::BYTES_MAX;
