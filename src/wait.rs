@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::clients::freshness::Freshness;
 pub use crate::decide::scheduler::{WaitReason, Wakeup};
 use crate::problem::Problem;
-use crate::sys::clock::Clock;
 use crate::sys::exec::Cancel;
+use crate::sys::time::clock::Clock;
 
 /// The shortest pause between two looks at something that may end at any moment.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

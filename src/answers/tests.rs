@@ -12,7 +12,7 @@ use crate::state::repository::head::{Duty, Head, HeadService, Unnamed};
 use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations};
 use crate::state::runs::running_change::RunningChange;
 use crate::state::{Attempt, Pause, Record};
-use crate::sys::child_record::ChildRecord;
+use crate::sys::process::child_record::ChildRecord;
 
 /// A healthy `shop` that was compared at an earlier commit, whose files the head has unchanged.
 struct Host {

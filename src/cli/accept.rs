@@ -13,7 +13,7 @@ use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted};
 use crate::secrets::hide;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
 
 /// The `accept` command.
 pub(super) const COMMAND: Command = Command {

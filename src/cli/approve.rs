@@ -12,7 +12,7 @@ use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile;
 use crate::state::record::approvals::ApprovalRequest;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
 
 /// The `approve` command.
 pub(super) const COMMAND: Command = Command {

@@ -2,8 +2,8 @@
 
 use crate::config::Config;
 use crate::events::{self, Event};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The person who gave a command.
 #[derive(Debug, Clone, Copy)]

@@ -11,9 +11,9 @@ use crate::docker::credentials::default_config_dir;
 use crate::secrets::{self, Secrets};
 use crate::state::StateDir;
 use crate::sys;
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// The engine, registry and compose clients for `config`. `stop` cancels their work.
 pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {

@@ -10,9 +10,9 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
 use crate::state::{Record, StateDir};
 use crate::sys;
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::attached;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// The `compose` command.
 pub(super) const COMMAND: Command = Command {

@@ -12,8 +12,8 @@ use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{self, bytes};
 use crate::status::DataPart;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// The `discard` command.
 pub(super) const COMMAND: Command = Command {

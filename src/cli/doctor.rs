@@ -15,7 +15,7 @@ use crate::config::value::warning;
 use crate::config::{ConfigFile, SYSTEM_FILE, risks};
 use crate::doctor::{self, Finding, Severity};
 use crate::reconcile;
-use crate::sys::clock::SystemClock;
+use crate::sys::time::clock::SystemClock;
 
 /// The `doctor` command.
 pub(super) const COMMAND: Command = Command {

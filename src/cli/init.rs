@@ -13,7 +13,7 @@ use crate::git::redact;
 use crate::init::{self, CloneRequest, Draft, Earlier, Keys, OwnStack, Selection};
 use crate::problem::Problem;
 use crate::sys;
-use crate::sys::clock::SystemClock;
+use crate::sys::time::clock::SystemClock;
 use crate::text::sanitize::shell_word;
 
 /// The `init` command.

@@ -13,8 +13,8 @@ use crate::push::host::keys::HostKeys;
 use crate::push::pki::trust::{FleetRole, name_in};
 use crate::state::StateDir;
 use crate::status::time::minute;
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env::hostname;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `invite` command.
 pub(super) const COMMAND: Command = Command {

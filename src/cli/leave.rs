@@ -13,8 +13,8 @@ use crate::events::{self, Event};
 use crate::problem::Problem;
 use crate::reconcile::{self, Handback};
 use crate::state::{DataCopy, Pause, StateDir};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
+use crate::sys::time::clock::{Clock, SystemClock};
 use crate::text::sanitize;
 use crate::text::size::bytes;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::table::WIDTH;
 use super::untrusted_text::one_line;
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Goes to the beginning of the line, and erases it (ECMA-48, `EL`).
 const ERASE: &str = "\r\u{1b}[K";

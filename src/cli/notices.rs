@@ -13,11 +13,11 @@ use crate::answers;
 use crate::config::{Config, ConfigFile};
 use crate::events::{self, Audience, EventLine, EventName, Novelty};
 use crate::notices::{Outbox, is_behind, is_forge, is_wanted, keeps_state};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container::{self, Lifetime};
 use crate::sys::env;
 use crate::sys::exec::detached::{self, Detached};
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The first argument of the second process. The configuration file follows.
 const FLAG: &str = "--helper-send-notices";

@@ -17,7 +17,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::pause_in_words;
 use crate::state::{Pause, StateDir, pause};
 use crate::status::PausePart;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `pause` command.
 pub(super) const COMMAND: Command = Command {

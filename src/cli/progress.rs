@@ -11,7 +11,7 @@ use super::live_line::{LiveLine, can_redraw};
 use crate::state::StateDir;
 use crate::state::runs::running_change::RunningChange;
 use crate::status::time::rounded;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The time between two looks, and so before the first line.
 const REDRAW_EVERY: Duration = Duration::from_millis(500);

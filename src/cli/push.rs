@@ -31,10 +31,11 @@ use crate::push::sender::rollout::{HostChoice, Rollout};
 use crate::push::sender::upkeep::{FleetMember, HOSTS_AT_ONCE_MAX, RosterGap, gather};
 use crate::reconcile::bytes;
 use crate::stacks::source::target::short;
+use crate::sys::disk::temp;
+use crate::sys::env;
 use crate::sys::exec::SystemExec;
-use crate::sys::mutex::locked;
 use crate::sys::sha256::hex;
-use crate::sys::{env, temp};
+use crate::sys::threads::mutex::locked;
 use flags::{BATCH, COMMIT, DRY_RUN, EXCEPT, EXIT_CODE, INCLUDE_SELF, PLAN, TIMEOUT, TO};
 
 /// The `push` command.

@@ -20,8 +20,8 @@ use crate::push::protocol::Remedy;
 use crate::reconcile::Report;
 use crate::stacks::source::pushed::PUSH_TRIGGER;
 use crate::state::runs::last_run::Runner;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The passes for the pushes to one daemon.
 pub struct PushedSync {

@@ -8,8 +8,8 @@ use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::reconcile;
 use crate::status::time::{ago, minute};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `restore` command.
 pub(super) const COMMAND: Command = Command {

@@ -12,7 +12,7 @@ use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::state::pause;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `resume` command.
 pub(super) const COMMAND: Command = Command {

@@ -11,8 +11,8 @@ use crate::reconcile;
 use crate::stacks::source::target::short;
 use crate::state::DataCopy;
 use crate::status::time::{ago, minute};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `rollback` command.
 pub(super) const COMMAND: Command = Command {

@@ -25,10 +25,10 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile;
 use crate::reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
 use crate::state::runs::last_run::Runner;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
-use crate::sys::temp::sweep_shared;
-use crate::sys::zone;
+use crate::sys::disk::temp::sweep_shared;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
+use crate::sys::time::zone;
 use crate::update::process::Package;
 
 /// The `run` command.

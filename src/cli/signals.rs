@@ -11,8 +11,8 @@ use std::time::Duration;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::daemon::{CANCELLED, DRAIN, Message};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::{Stop, is_ignored};
+use crate::sys::threads::stop::{Stop, is_ignored};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The flag of a signal is set a moment after the handler wakes, so the handler polls for it. It
 /// finds none if an earlier call has forwarded the signal already.

@@ -11,7 +11,7 @@ use crate::decide::scheduler::Trigger;
 use crate::reconcile::{self, PassRequest, Report, Synced};
 use crate::state::runs::last_run::Runner;
 use crate::state::{History, StateDir};
-use crate::sys::clock::SystemClock;
+use crate::sys::time::clock::SystemClock;
 
 /// The time for which this process has to put its fetch off; `None` if there is none, or no
 /// schedule has started it.

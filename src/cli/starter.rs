@@ -5,8 +5,8 @@ use std::path::Path;
 use super::logging;
 use crate::state::runs::last_run;
 use crate::state::runs::last_run::{LastRun, Runner};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Number of ancestors that are looked at: a shell, a script and `flock` may stand in between.
 const ANCESTORS_MAX: usize = 5;

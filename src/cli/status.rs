@@ -19,7 +19,7 @@ use crate::config::ConfigFile;
 use crate::control;
 use crate::problem::Problem;
 use crate::status::{Kind, Overview, Survey};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `status` command.
 pub(super) const COMMAND: Command = Command {

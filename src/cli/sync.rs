@@ -21,8 +21,8 @@ use crate::reconcile::{PassRequest, Report, Restart, Synced};
 use crate::stacks::source::target::incoming_config;
 use crate::state::StateDir;
 use crate::state::runs::last_run::Runner;
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
+use crate::sys::time::clock::{Clock, SystemClock};
 use crate::{reconcile, sys};
 
 /// The `sync` command.

@@ -11,8 +11,8 @@ use crate::config::{ConfigFile, NotifyTarget};
 use crate::notices::{Trial, test_receivers};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
+use crate::sys::time::clock::SystemClock;
 
 /// The `test-notice` command.
 pub(super) const COMMAND: Command = Command {

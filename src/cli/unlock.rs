@@ -12,8 +12,8 @@ use crate::config::{ConfigFile, SELF_LEASE};
 use crate::lease::Slot;
 use crate::problem::Problem;
 use crate::state::leases;
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::Cancel;
+use crate::sys::time::clock::SystemClock;
 
 /// The `unlock` command.
 pub(super) const COMMAND: Command = Command {

@@ -28,9 +28,10 @@ use crate::config::value::{ValueError, warning};
 use crate::config::{self, ConfigFile, Diagnostic, LoadError, Loaded, Service, disk};
 use crate::stacks::source::choices::folders_in_working_tree;
 use crate::stacks::stack::trial::Trial;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
-use crate::sys::{env, zone};
+use crate::sys::env;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
+use crate::sys::time::zone;
 use compose::ComposeCheck;
 
 /// The `validate` command.

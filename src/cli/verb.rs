@@ -17,8 +17,8 @@ use crate::problem::Problem;
 use crate::reconcile::{PassRequest, Report, Restart};
 use crate::stacks::source::target::short;
 use crate::state::history::StoredProblem;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 #[derive(Serialize)]
 struct Document<T> {

@@ -25,7 +25,7 @@ use crate::state::history::StoredProblem;
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::headline;
 use crate::status::{AnswersPart, Conditions, HeadPart, Overview, ServiceStatus, Survey};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 use awaited::{AwaitedCommit, absence};
 
 /// The `wait` command.

@@ -7,7 +7,7 @@ use super::{load, output};
 use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::status::Survey;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Follows up on the `typed` command, which has this exit `code`. Returns the exit code.
 pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: WayOn, code: u8) -> u8 {

@@ -20,8 +20,8 @@ use crate::reconcile::find_incidents;
 use crate::state::StateDir;
 use crate::state::history::StoredProblem;
 use crate::status::{HostStatus, Overview, ServicePart, ServiceStatus};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 use explanation::Explanation;
 
 /// The `why` command.

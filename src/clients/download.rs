@@ -8,7 +8,7 @@ use std::{fmt, thread};
 
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Cancel;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// One download at a time, and its result until somebody takes that.
 #[derive(Default)]

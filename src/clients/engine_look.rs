@@ -13,8 +13,8 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, Engine, Image, Info};
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
-use crate::sys::clock::Clock;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::Clock;
 
 /// The newest look at one engine.
 #[derive(Default)]

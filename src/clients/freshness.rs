@@ -10,8 +10,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_look::{EngineLook, LatestEngineLook};
 use crate::decide::scheduler::Request;
-use crate::sys::clock::Clock;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
+use crate::sys::time::clock::Clock;
 
 /// The longest time for which the services of one `renew sync` share a look at the engine.
 const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::config::Service;
 use crate::state::Resolved;
-use crate::sys::mutex::{Turnstile, TurnstileGuard, locked};
+use crate::sys::threads::mutex::{Turnstile, TurnstileGuard, locked};
 
 /// The longest wait for another run that resolves the same stack.
 const TURN_MAX: Duration = Duration::from_secs(10);

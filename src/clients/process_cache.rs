@@ -11,7 +11,7 @@ use super::model_slots::ModelSlots;
 use super::remote::RemoteRequests;
 use crate::docker::digest::Digest;
 use crate::state::Silences;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// The age at which a digest is dropped, because no stack seems to use its tag any more.
 const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);

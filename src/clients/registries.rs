@@ -15,7 +15,7 @@ use crate::docker::registry::{CERTS_DIR, RegistryClient, RegistryConfig, Registr
 use crate::problem::Problem;
 use crate::state::{Silence, Silences};
 use crate::sys;
-use crate::sys::http::SYSTEM_ROOTS;
+use crate::sys::net::http::SYSTEM_ROOTS;
 
 /// The time limit of a registry request. A longer one would delay healing in the same run. A slower
 /// registry is left to the engine for a while.

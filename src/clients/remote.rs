@@ -10,10 +10,10 @@ use super::freshness::NoPrograms;
 use crate::config::Repo;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::doorbell::{Doorbell, Waiters};
 use crate::sys::exec::{Cancel, SystemExec};
-use crate::sys::mutex::locked;
+use crate::sys::threads::doorbell::{Doorbell, Waiters};
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The age of a request up to which passes wait for it on their workers, which is cheaper than
 /// being parked.

@@ -11,8 +11,8 @@ use crate::secrets::hide;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::runs::running_change::{ChangeStep, RunningChange};
-use crate::sys::child_record::ChildRecord;
-use crate::sys::clock::Clock;
+use crate::sys::process::child_record::ChildRecord;
+use crate::sys::time::clock::Clock;
 
 /// The shortest time between two writes about one step.
 const POST_EVERY: Duration = Duration::from_secs(1);

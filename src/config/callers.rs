@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::load::ConfigFile;
-use crate::sys::fs::real;
-use crate::sys::shell_text::{calls, code, with_scripts, words};
+use crate::sys::disk::fs::real;
+use crate::sys::process::shell_text::{calls, code, with_scripts, words};
 
 /// Returns true if a command, or a script that it names, runs `renew sync` with `config`.
 pub fn syncs(command: &str, config: &Path) -> bool {
@@ -39,7 +39,7 @@ pub fn selects(before: &str, line: &str, config: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::syncs;
-    use crate::sys::files::Files;
+    use crate::sys::disk::files::Files;
 
     #[test]
     fn a_job_counts_if_it_syncs_this_configuration() {

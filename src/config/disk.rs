@@ -11,8 +11,8 @@ use crate::config::risks::{self, MOUNT_LESS, Sensitive};
 use crate::config::value::{ValueError, name};
 use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::problem::Cause;
-use crate::sys::fs;
-use crate::sys::path::normal;
+use crate::sys::disk::fs;
+use crate::sys::disk::path::normal;
 use crate::text::dotenv;
 use crate::text::yaml::Yaml;
 

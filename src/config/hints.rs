@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use super::load::{ConfigFile, SYSTEM_FILE};
-use crate::sys::identity::Identity;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
+use crate::sys::process::identity::Identity;
 use crate::sys::{container, env};
 use crate::text::sanitize::shell_word;
 

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::config::FILE_BYTES_MAX;
 use crate::config::comments::blanked;
 use crate::config::value::path;
-use crate::sys::files::Files;
-use crate::sys::fs;
-use crate::sys::path::normal;
-use crate::sys::trust::{self, Owners, ReadError};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::path::normal;
+use crate::sys::disk::trust::{Owners, ReadError};
+use crate::sys::disk::{fs, trust};
 
 /// Read by later versions too: a change of meaning needs another number.
 const VERSION: u32 = 1;

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use crate::config::read::Reader;
 use crate::config::value::{ValueError, path};
 use crate::problem::{Cause, Problem};
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 use crate::text::sanitize::shell_word;
 
 /// The shortest secret: the output length of SHA-256 (RFC 2104, section 3).

@@ -7,9 +7,10 @@ use std::{fmt, io};
 use crate::config::folders::parse_in_tree;
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, FILE_BYTES_MAX, Loaded, last_good};
+use crate::sys::disk::path::normal;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::{Owners, ReadError};
 use crate::sys::env;
-use crate::sys::path::normal;
-use crate::sys::trust::{self, Owners, ReadError};
 
 /// The name that is searched.
 pub const FILE_NAME: &str = "renew.json";

@@ -7,7 +7,7 @@
 //! `service`, `policy` and `stack` build the result; `cross_checks` compares the services.
 
 use crate::problem::Cause;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use std::path::{Path, PathBuf};
 
 use diagnostic::{Lines, Sink};

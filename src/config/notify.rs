@@ -10,7 +10,8 @@ use super::unknown_keys::join;
 use super::value::choice::{NotifyKind, NotifyMethod, NotifyOn};
 use super::value::url::HttpUrl;
 use super::value::{ValueError, path, plain};
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 
 /// The names that a template may use in braces, besides `title`.
 pub const PLACEHOLDERS: [&str; 9] =

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use crate::config::notify::read_secret;
 use crate::config::{Config, HttpUrl, NotifyTarget};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::real;
-use crate::sys::path::normal;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::normal;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 
 /// The resolution for a mount that reaches a [`Sensitive`] directory.
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";

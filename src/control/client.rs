@@ -11,7 +11,7 @@ use crate::state::history::StoredProblem;
 use crate::status::Live;
 use crate::sys::container;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, HttpError, Method, Request, Response};
+use crate::sys::net::http::{Client, Http, HttpError, Method, Request, Response};
 
 /// Time that the daemon gets to answer. A healthy one answers from memory.
 const TIMEOUT: Duration = Duration::from_secs(3);

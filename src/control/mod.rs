@@ -26,8 +26,8 @@ use self::connection::Connection;
 use self::http::RequestError;
 use self::server::Limits;
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stoppable_wait::StoppableWait;
+use crate::sys::threads::stoppable_wait::StoppableWait;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 pub(crate) use client::health;
 pub use client::{healthy_version, live, reload};

@@ -9,9 +9,9 @@ use std::{fs, io};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Files;
-use crate::sys::lock::{Lock, LockError};
-use crate::sys::trust;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::{Lock, LockError};
+use crate::sys::disk::trust;
 
 /// Its owner and its group may connect; to connect is to write (unix(7)).
 const MODE: u32 = 0o660;

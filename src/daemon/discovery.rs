@@ -8,8 +8,8 @@ use super::Daemon;
 use crate::config::{Config, Service};
 use crate::decide::schedule::Schedule;
 use crate::decide::scheduler::First;
+use crate::sys::disk::fs::Stamp;
 use crate::sys::env;
-use crate::sys::fs::Stamp;
 
 /// Begins the name of the task of an entry that has no service to tick for it. No service has a `~`.
 const LOOKOUT: &str = "discover~";

@@ -16,7 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::push::host::PushHost;
 use crate::state::StateDir;
 use crate::state::runs::anchors;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 impl Daemon<'_> {
     /// Adapts the schedules and the number of workers to the current configuration.

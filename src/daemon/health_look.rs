@@ -10,8 +10,8 @@ use chrono::{DateTime, Utc};
 
 use crate::answers::EngineSight;
 use crate::config::Config;
-use crate::sys::clock::Clock;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::Clock;
 
 /// Asks the engine. What it does not answer is left out.
 pub(crate) type LookAtEngine = fn(&Config) -> EngineSight;

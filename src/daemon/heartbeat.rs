@@ -10,8 +10,8 @@ use crate::config::{Config, Heartbeat, HttpUrl};
 use crate::events::{self, Event};
 use crate::problem::{Cause, Problem};
 use crate::secrets::Secrets;
-use crate::sys::http::{Client, Http, Method, Request};
-use crate::sys::stoppable_wait::{StoppableWait, Woken};
+use crate::sys::net::http::{Client, Http, Method, Request};
+use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
 
 /// The name of the component.
 pub const NAME: &str = "heartbeat";

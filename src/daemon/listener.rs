@@ -21,8 +21,8 @@ use crate::control::wire;
 use crate::problem::{Cause, Problem};
 use crate::status::metrics::{self, HookResult};
 use crate::status::page;
-use crate::sys::mutex::locked;
-use crate::sys::stoppable_wait::StoppableWait;
+use crate::sys::threads::mutex::locked;
+use crate::sys::threads::stoppable_wait::StoppableWait;
 
 const LIMITS: Limits = Limits {
     name: "listener",

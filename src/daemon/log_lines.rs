@@ -11,7 +11,7 @@ use crate::decide::repeat::is_due;
 use crate::events::{self, EventLevel, EventLine, EventName, Novelty};
 use crate::problem::STAYS_UNHEALTHY;
 use crate::status::time::localize;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// Logs the events of this process from now on.
 pub fn log_events() {

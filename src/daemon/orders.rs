@@ -11,7 +11,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile;
 use crate::reconcile::PassRequest;
 use crate::state::{Pause, StateDir, pause};
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// Begins a pause, or ends it if there are no `terms`. It needs neither a worker nor the lock of
 /// the service, so it is done before the caller gets its answer.

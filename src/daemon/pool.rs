@@ -12,9 +12,9 @@ use crate::config::Config;
 use crate::control::ServiceOrder;
 use crate::decide::scheduler::{Request, Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
-use crate::sys::doorbell::Doorbell;
-use crate::sys::mutex::locked;
-use crate::sys::stop::Stop;
+use crate::sys::threads::doorbell::Doorbell;
+use crate::sys::threads::mutex::locked;
+use crate::sys::threads::stop::Stop;
 
 /// A run of one service.
 #[derive(Debug, Clone)]

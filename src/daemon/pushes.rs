@@ -7,7 +7,7 @@ use super::shutdown::{Shutdown, ShutdownPhase};
 use super::supervisor::Supervisor;
 use crate::config::Config;
 use crate::push::host::{self, PushHost};
-use crate::sys::stoppable_wait::StoppableWait;
+use crate::sys::threads::stoppable_wait::StoppableWait;
 
 /// Starts, moves or stops the listener as `config` says.
 pub fn follow(supervisor: &mut Supervisor, config: &Arc<Config>, host: Option<&Arc<PushHost>>) {

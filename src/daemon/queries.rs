@@ -14,8 +14,8 @@ use crate::state::runs::skipped;
 use crate::status::metrics::{self, DaemonCounters};
 use crate::status::summary::Summary;
 use crate::status::{Overview, Survey, page};
-use crate::sys::clock::Clock;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::Clock;
 
 /// The reading side of the daemon, shared by its listeners.
 pub struct Queries {

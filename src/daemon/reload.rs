@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 use super::config_watch::{FileState, FileWatch};
 use crate::config::{Config, Loaded};
 use crate::problem::Problem;
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// Interval between two checks of the file.
 const POLL_EVERY: Duration = Duration::from_secs(2);

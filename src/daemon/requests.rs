@@ -128,7 +128,7 @@ mod tests {
     use crate::decide::supervisor::Pauses;
     use crate::state::StateDir;
     use crate::state::runs::skipped;
-    use crate::sys::clock::{Clock, SystemClock};
+    use crate::sys::time::clock::{Clock, SystemClock};
 
     #[test]
     fn a_service_skipped_for_too_long_is_unhealthy_and_no_reason_to_restart() {
@@ -147,7 +147,7 @@ mod tests {
             Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
         let queries = super::Queries::new(&shared, &clock, |_| Default::default());
         let heartbeats_tried = || {
-            let (_, ended) = crate::sys::stoppable_wait::ending().unwrap();
+            let (_, ended) = crate::sys::threads::stoppable_wait::ending().unwrap();
             heartbeat::beat(config.heartbeat.as_ref().unwrap(), &queries, &ended).unwrap();
             queries.counters().heartbeat_failures
         };

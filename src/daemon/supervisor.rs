@@ -16,9 +16,9 @@ use crate::problem::{Cause, Problem};
 use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
 use crate::status::LiveComponent;
-use crate::sys::clock::Clock;
-use crate::sys::mutex::locked;
-use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
+use crate::sys::threads::mutex::locked;
+use crate::sys::threads::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
+use crate::sys::time::clock::Clock;
 
 /// Time that a component gets to become ready before the daemon continues without it.
 const FIRST_TRY: Duration = Duration::from_secs(5);
@@ -231,8 +231,8 @@ mod tests {
     use crate::decide::backoff::Backoff;
     use crate::decide::supervisor::Pauses;
     use crate::problem::{Cause, Problem};
-    use crate::sys::clock::{SystemClock, wait_for};
-    use crate::sys::stoppable_wait::StoppableWait;
+    use crate::sys::threads::stoppable_wait::StoppableWait;
+    use crate::sys::time::clock::{SystemClock, wait_for};
     use chrono::TimeDelta;
 
     const LONG: Duration = Duration::from_secs(120);

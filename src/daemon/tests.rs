@@ -13,8 +13,8 @@ use crate::config::{self, Config};
 use crate::control;
 use crate::reconcile::Report;
 use crate::status::{Live, LiveService};
-use crate::sys::clock::{Clock, SystemClock, wait_for};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock, wait_for};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

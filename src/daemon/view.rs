@@ -16,9 +16,9 @@ use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
 use crate::status::metrics::DaemonCounters;
 use crate::status::{Live, LiveComponent};
-use crate::sys::clock::Clock;
-use crate::sys::mutex::locked;
-use crate::sys::stop::Stop;
+use crate::sys::threads::mutex::locked;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::Clock;
 
 /// The main thread wakes at least every two seconds. After this long a silence it counts as stuck.
 const SILENT: Duration = Duration::from_secs(30);
@@ -201,8 +201,8 @@ mod tests {
     use crate::daemon::supervisor::Supervisor;
     use crate::decide::scheduler::Trigger;
     use crate::decide::supervisor::Pauses;
-    use crate::sys::clock::Clock;
-    use crate::sys::stop::Stop;
+    use crate::sys::threads::stop::Stop;
+    use crate::sys::time::clock::Clock;
 
     /// A clock that is set, in seconds.
     #[derive(Default)]

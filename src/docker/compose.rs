@@ -26,8 +26,8 @@ use crate::key_text::KeyText;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, foreign};
 use crate::sys;
+use crate::sys::disk::fs::Stamp;
 use crate::sys::exec::{Done, Exec, ExecError, Exit, Job};
-use crate::sys::fs::Stamp;
 use crate::sys::sha256::sha256;
 
 /// The beginning of the version of a compose that was built without one.

@@ -3,8 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::sys::path::normal;
-use crate::sys::processes::{self, HostProcess};
+use crate::sys::disk::path::normal;
+use crate::sys::process::processes;
+use crate::sys::process::processes::HostProcess;
 
 /// The commands that change containers, or usually come between a `down` and an `up`.
 const CHANGING: &[&str] =

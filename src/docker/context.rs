@@ -6,8 +6,9 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 use crate::sys::sha256::sha256;
-use crate::sys::trust::{self, Owners};
 
 /// No docker configuration comes near this.
 const BYTES_MAX: u64 = 1024 * 1024;

@@ -15,9 +15,10 @@ use serde::Deserialize;
 use crate::docker::reference::HUB;
 use crate::problem::foreign::pull::has_no_credentials;
 use crate::secrets::{self, Secrets};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::{Owners, ReadError};
 use crate::sys::env;
 use crate::sys::exec::{Exec, ExecError, Job, whole_path};
-use crate::sys::trust::{self, Owners, ReadError};
 
 /// The key under which docker stores the credentials for docker.io.
 const HUB_KEY: &str = "https://index.docker.io/v1/";

@@ -6,8 +6,8 @@ use super::finding::{DEADLINE, Finding, Host, output_of};
 use crate::git;
 use crate::problem::{Cause, Problem};
 use crate::stacks::source::open::open_for_plan;
-use crate::sys::clock::local_time;
-use crate::sys::zone;
+use crate::sys::time::clock::local_time;
+use crate::sys::time::zone;
 
 /// The difference between two machines' clocks that passes; Kerberos allows the same.
 const SKEW_MAX: TimeDelta = TimeDelta::minutes(5);

@@ -11,9 +11,9 @@ use crate::problem::{Cause, Problem, free_space};
 use crate::reconcile::bytes;
 use crate::stacks::resolve::env_file::Env;
 use crate::state::StateDir;
-use crate::sys::files::Files;
-use crate::sys::fs::{free_bytes, real};
-use crate::sys::temp::TempDir;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{free_bytes, real};
+use crate::sys::disk::temp::TempDir;
 use crate::text::sanitize::shell_word;
 
 /// The room for records and for the export of a commit.

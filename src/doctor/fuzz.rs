@@ -5,7 +5,7 @@ use crate::fuzz::{Parser, seen, text};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "deploy-script",
-    sources: &["doctor/jobs.rs", "sys/shell_text.rs"],
+    sources: &["doctor/jobs.rs", "sys/process/shell_text.rs"],
     words: &["docker compose ", " up -d", "git pull", "\\\n", "# "],
     pace_us: 5,
     read: deploy_script,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::finding::output_of;
 use crate::clients::Clients;
 use crate::maps::IntoMap;
-use crate::sys::shell_text::{calls, code};
+use crate::sys::process::shell_text::{calls, code};
 use crate::sys::timers::{self, TimedCommand};
 
 const PROPERTIES: &str =

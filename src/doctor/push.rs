@@ -14,8 +14,8 @@ use crate::push::pki::trust::{FleetRole, build_date, name_in};
 use crate::push::sender::fleet::{Fleet, FleetDir};
 use crate::push::sender::link::HostLink;
 use crate::push::sender::upkeep::{FleetMember, check_clock, for_each_host};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::container;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 const RENEW_HOST: &str = "run `renew fleet check` on the machine that ran `renew fleet init`";
 

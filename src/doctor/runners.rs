@@ -10,8 +10,8 @@ use crate::config::{Config, callers, tree_top};
 use crate::control;
 use crate::problem::{Cause, Problem};
 use crate::sys::container;
-use crate::sys::fs::real;
-use crate::sys::shell_text::{calls, code, with_scripts, words};
+use crate::sys::disk::fs::real;
+use crate::sys::process::shell_text::{calls, code, with_scripts, words};
 use crate::text::sanitize::shell_word;
 
 /// Checks renew's own unit and the timers of others.

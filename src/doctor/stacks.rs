@@ -12,7 +12,7 @@ use crate::docker::swarm;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::{Gap, ServiceFacts, StackFacts};
 use crate::state::StateDir;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// Reports for each service if it resolves, and the traps in its stacks.
 pub fn check(

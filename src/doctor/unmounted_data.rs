@@ -8,7 +8,7 @@ use super::finding::{DEADLINE, Finding, Host};
 use crate::docker::engine::{Container, ContainerFile, Engine, EngineError, written_paths};
 use crate::problem::{DATA_IN_CONTAINER, Problem};
 use crate::state::StateDir;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 use crate::text::sanitize::one_line;
 
 const CHECK: &str = "data";

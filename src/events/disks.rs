@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::problem::{Cause, free_space};
 use crate::state::events::event_summary::{Concern, OpenProblem};
 use crate::sys::container;
-use crate::sys::fs::{free_bytes, is_full, total_bytes};
+use crate::sys::disk::fs::{free_bytes, is_full, total_bytes};
 use crate::text::size::bytes;
 
 /// A disk that was low must have this part of the floor to spare, and at least so many bytes. On a small disk

@@ -22,8 +22,8 @@ use crate::state::events::event_log;
 use crate::state::events::event_log::{EventLog, LogLimits};
 use crate::state::events::event_summary::{EventSummary, OpenProblem, SummaryFile, Totals};
 use crate::sys;
-use crate::sys::fs::real;
-use crate::sys::mutex::locked;
+use crate::sys::disk::fs::real;
+use crate::sys::threads::mutex::locked;
 
 type Subscriber = dyn Fn(&Config, &EventLine, Novelty) + Send + Sync;
 

@@ -13,8 +13,8 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::events::event_summary::EventSummary;
 use crate::state::history::{HistoryEntry, UncheckedImage};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 const NOTE: Event<'_> = Event::Note { reason: "test", service: None, message: "a note" };
 const SETTLED: RunEvent<'_> = RunEvent {

@@ -13,8 +13,8 @@ use super::remote::login::Login;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, MEND_DISK, Problem, Trouble, free_space};
 use crate::sys;
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Done, ExecError, Exit, Job, Output, Progress};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Settings of every git process: no hook files, no background work, no helpers that a tree could
 /// supply, and a timeout for stalled connections (git-config(1)).

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crate::problem::{Cause, Problem};
 use crate::sys;
+use crate::sys::disk::files::Files;
 use crate::sys::exec::Identity;
-use crate::sys::files::Files;
 
 /// Walks up to the directory that holds `.git`; a file there points elsewhere
 /// (gitrepository-layout(5)).

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::handle::Git;
 use crate::problem::{Cause, Problem};
-use crate::sys::flush;
+use crate::sys::disk::flush;
 
 /// Flushes these paths of the working tree.
 pub(super) fn files(git: &Git<'_>, paths: &[&Path]) -> Result<(), Problem> {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::remote::remote_url::{Transport, transport_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::temp::TempDir;
 use crate::sys::exec::{Exec, Identity, Redirect};
-use crate::sys::files::Files;
-use crate::sys::temp::TempDir;
 
 /// A handle for running git in one working tree.
 #[derive(Clone)]

@@ -7,9 +7,9 @@ use std::{fs, io};
 
 use super::handle::Git;
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::Clock;
+use crate::sys::disk::files::Files;
 use crate::sys::env::process_name;
-use crate::sys::files::Files;
+use crate::sys::time::clock::Clock;
 
 /// The file in the git directory that a renew locks while it works on the repository.
 pub const LOCK_FILE: &str = "renew.lock";

@@ -20,7 +20,7 @@ use chrono::{DateTime, Utc};
 use super::handle::Git;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::sys::fs::PATH_BYTES_MAX;
+use crate::sys::disk::fs::PATH_BYTES_MAX;
 use listing::{EntryKind, Listing, TreeEntry};
 
 /// The mode and content of a path in a commit or in the index.

@@ -10,8 +10,8 @@ use super::objects::is_id;
 use super::objects::object_format::ObjectFormat;
 use super::remote::unreachable::check_fetch;
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Files;
-use crate::sys::temp::TempDir;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::temp::TempDir;
 
 /// The largest log of a branch that is read, and the number of its last entries that are tried.
 const LOG_BYTES_MAX: u64 = 16 << 20;

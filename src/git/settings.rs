@@ -9,8 +9,9 @@ use super::discovery::git_dir_named_in;
 use super::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::{Distrust, Owners};
 use crate::sys::exec::Identity;
-use crate::sys::trust::{self, Distrust, Owners};
 
 /// Git follows no deeper includes (`MAX_INCLUDE_DEPTH` in its config.c).
 const DEPTH_MAX: u32 = 10;

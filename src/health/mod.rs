@@ -8,10 +8,10 @@ use crate::decide::gate::{
     GateFacts, Judgement, LocalCondition, LocalUrl, Peer, Stopping, decide, local_condition,
 };
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::Clock;
-use crate::sys::dns::{BoundedResolver, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, Method, Request, SYSTEM_ROOTS, Via};
+use crate::sys::net::dns::{BoundedResolver, NameResolver};
+use crate::sys::net::http::{Client, Http, Method, Request, SYSTEM_ROOTS, Via};
+use crate::sys::time::clock::Clock;
 
 #[cfg(test)]
 pub(crate) mod fuzz;

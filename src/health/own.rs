@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use crate::sys::dns;
-use crate::sys::interfaces::OwnAddresses;
+use crate::sys::net::dns;
+use crate::sys::net::interfaces::OwnAddresses;
 
 use super::target::HealthUrl;
 

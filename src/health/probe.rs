@@ -5,8 +5,8 @@ use std::{fmt, io};
 
 use super::own::Own;
 use crate::decide::gate::{Peer, PeerAnswer};
-use crate::sys::dns::NameError;
-use crate::sys::http::{Head, HttpError};
+use crate::sys::net::dns::NameError;
+use crate::sys::net::http::{Head, HttpError};
 
 /// The results for all peers, in the order in which they are listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

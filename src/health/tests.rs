@@ -11,10 +11,10 @@ use self::world::{FakeClock, Host, PATIENCE};
 use super::{GateQuery, HealthUrl, Own, OwnBy, ProbeFailure, ProbeResult, Prober, UrlHistory};
 use crate::decide::gate::{Judgement, LocalUrl, Works};
 use crate::problem::Trouble;
-use crate::sys::clock::Clock;
-use crate::sys::dns::{NameError, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::HttpError;
+use crate::sys::net::dns::{NameError, NameResolver};
+use crate::sys::net::http::HttpError;
+use crate::sys::time::clock::Clock;
 
 mod world;
 

@@ -10,10 +10,11 @@ use crate::git::remote::unreachable::mount_for;
 use crate::git::{self, CredentialFiles, Git};
 use crate::problem::foreign::git::has_unknown_authority;
 use crate::problem::{Cause, Problem};
+use crate::sys::container;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::trust;
 use crate::sys::exec::Exec;
-use crate::sys::files::Files;
-use crate::sys::fs::real;
-use crate::sys::{container, trust};
 
 impl Keys {
     pub(super) fn has_secret(&self) -> bool {

@@ -10,9 +10,9 @@ use crate::config::value::git::repository_url;
 use crate::git::{self, CloneSource, CredentialFiles, Git, Listing, redact};
 use crate::problem::{Cause, Problem};
 use crate::stacks::source::validate::refuse_state;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::real;
 use crate::sys::exec::Exec;
-use crate::sys::files::Files;
-use crate::sys::fs::real;
 
 /// The arguments of `renew init GIT-URL`. Paths are relative to the current directory.
 pub struct CloneRequest<'a> {

@@ -20,10 +20,11 @@ use crate::stacks::stack::working_tree::host_paths;
 use crate::sys::container::{
     self, Access, ComposeOrigin, Grant, Namespace, OF_INIT, OwnContainer, OwnMount,
 };
+use crate::sys::disk::fs::real;
+use crate::sys::disk::trust;
+use crate::sys::env;
 use crate::sys::exec::Job;
-use crate::sys::fs::real;
 use crate::sys::sha256::sha256;
-use crate::sys::{env, trust};
 use crate::text::sanitize::shell_word;
 
 /// The name of the compose service, and the first choice for the project and the container.

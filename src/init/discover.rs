@@ -14,7 +14,7 @@ use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::tree::is_hidden;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {

@@ -7,7 +7,7 @@ use super::draft::Draft;
 use super::entry::DraftService;
 use super::tree::{Tree, folder_of, name_of};
 use crate::config::value::name::normalised_project;
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
 const FILES: [&str; 2] = [".doco-cd.yaml", ".doco-cd.yml"];

@@ -20,8 +20,8 @@ use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::sys;
 use crate::sys::container;
-use crate::sys::files::Files;
-use crate::sys::fs::real;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::real;
 use crate::sys::sha256::sha256;
 
 /// The time limit of git, which has to cover a first clone.

@@ -7,7 +7,7 @@ use super::draft::Draft;
 use super::selection::Selection;
 use crate::clients::Clients;
 use crate::sys::container::{self, Access, OwnMount};
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 use crate::text::sanitize::shell_word;
 
 /// Notes those stacks, with the command that takes them over. `takeover` is the command line without the

@@ -8,7 +8,7 @@ use super::tree::{SAMPLES, Tree, folder_of, is_called, is_hidden, name_of};
 use super::{discover, inactive};
 use crate::config::discover::AllStacks;
 use crate::problem::{Cause, Problem};
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 use crate::text::yaml::may_be_stack;
 
 /// Finds the stacks among the `files` below `top`, for whichever host.

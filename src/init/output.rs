@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 use crate::sys::{self, container};
 
 /// What becomes of a file that has the place of a new one.

@@ -7,8 +7,8 @@ use super::entry::DraftService;
 use super::selection::Selection;
 use super::tree::{Tree, is_called, is_hidden};
 use crate::stacks::resolve::inputs::included::with_included;
-use crate::sys::files::Files;
-use crate::sys::path::normal;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::path::normal;
 use crate::text::yaml::Yaml;
 
 /// Words in the names of files that a stack's folder has for compose or for people, and not for a container.

@@ -8,7 +8,7 @@ use super::entry::{DraftService, Layout, Pattern, service_name};
 use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::config::default_files;
 use crate::config::value::name::NAME;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 
 /// From this number on, sibling folders of stacks get one pattern for all.
 const GROUPS_MIN: usize = 4;

@@ -21,7 +21,7 @@ use crate::git::{self, Git};
 use crate::problem::Problem;
 use crate::reconcile::is_made_here;
 use crate::sys::container;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 use crate::text::sanitize::shell_word;
 
 /// The time limit of `docker compose config`.

@@ -6,8 +6,8 @@ use super::inactive;
 use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::fs::real;
-use crate::sys::path::normal;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::normal;
 use crate::text::sanitize::shell_word;
 use crate::text::suggest::nearest;
 

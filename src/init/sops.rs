@@ -9,7 +9,7 @@ use super::tree::{Tree, folder_of, is_called, listed, name_of};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
 use crate::sys::container;
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::path::{is_yaml, normal};
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.

@@ -9,8 +9,8 @@ use crate::config::value::name::normalised_project;
 use crate::git::{self, EntryKind, Git};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::is_encrypted;
-use crate::sys::fs::{real, text_or_empty};
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::fs::{real, text_or_empty};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::dotenv;
 use crate::text::yaml::Yaml;
 

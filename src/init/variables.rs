@@ -10,7 +10,7 @@ use super::sops::{self, NOT_FOR_USE};
 use super::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
 use crate::problem::foreign::decrypt::is_locked;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 use crate::text::dotenv::assignments;
 
 /// Sets up decryption and `variable_files`.

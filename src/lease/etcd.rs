@@ -16,10 +16,10 @@ use super::refusal::{Blocker, SlotError, SlotHolder, quote};
 use crate::config::HttpUrl;
 use crate::problem::foreign;
 use crate::state::leases::SlotEntry;
-use crate::sys::clock::Clock;
 use crate::sys::env;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, Method, Request};
+use crate::sys::net::http::{Client, Http, Method, Request};
+use crate::sys::time::clock::Clock;
 
 /// The key of a group is this prefix and its name.
 const KEY_PREFIX: &str = "renew/lease/";

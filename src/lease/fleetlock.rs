@@ -9,7 +9,7 @@ use super::refusal::{Blocker, SlotError, quote};
 use crate::health::HealthUrl;
 use crate::problem::foreign::fleetlock::says_full;
 use crate::state::leases::SlotEntry;
-use crate::sys::http::{Client, Http, Method, Request, Response};
+use crate::sys::net::http::{Client, Http, Method, Request, Response};
 
 const LOCK: &str = "/v1/pre-reboot";
 const UNLOCK: &str = "/v1/steady-state";

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::refusal::{Blocker, SlotError};
 use super::{etcd, fleetlock};
 use crate::fuzz::{Parser, seen};
-use crate::sys::http::{Head, Response};
+use crate::sys::net::http::{Head, Response};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "lease-answer",

@@ -11,7 +11,7 @@ use crate::config::way_forward;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
 use crate::state::leases::SlotEntry;
-use crate::sys::http::{HttpError, Response};
+use crate::sys::net::http::{HttpError, Response};
 use crate::text::sanitize::{one_line, shell_word};
 
 /// The time for which a holder that has not failed may keep the others waiting without an alarm.

@@ -10,10 +10,11 @@ use super::refusal::SlotError;
 use crate::config::LeaseUrl;
 use crate::health::HealthUrl;
 use crate::state::leases::SlotEntry;
-use crate::sys::clock::Clock;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, SYSTEM_ROOTS, TlsTrust, Via};
-use crate::sys::trust::{self, Owners};
+use crate::sys::net::http::{Client, SYSTEM_ROOTS, TlsTrust, Via};
+use crate::sys::time::clock::Clock;
 
 /// No bundle of certificates comes near this.
 const PEM_BYTES_MAX: u64 = 4 << 20;

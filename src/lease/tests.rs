@@ -12,9 +12,10 @@ use super::{Slot, derived_id};
 use crate::config::{self, Lease};
 use crate::problem::Problem;
 use crate::state::{StateDir, leases};
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::Cancel;
-use crate::sys::http::fake::{self, Asked, Log};
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::{Asked, Log};
+use crate::sys::time::clock::SystemClock;
 
 const RECORDED: &str = include_str!("../../tests/golden/fleetlock-answers.json");
 /// The status that stands for a connection which is closed without an answer.

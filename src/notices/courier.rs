@@ -12,10 +12,10 @@ use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
 use crate::state::StateDir;
 use crate::state::events::receivers;
 use crate::state::events::receivers::ReceiverState;
-use crate::sys::clock::Clock;
-use crate::sys::fs::real;
-use crate::sys::mutex::locked;
+use crate::sys::disk::fs::real;
 use crate::sys::sha256::sha256;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::Clock;
 
 /// The memory of a receiver.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -13,11 +13,12 @@ use crate::config::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
 use crate::config::value::choice::NotifyMethod;
 use crate::config::{Config, HttpUrl, Notify, NotifyKind, NotifyTarget};
 use crate::secrets::{self, SecretScope, Secrets};
-use crate::sys::clock::Clock;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 use crate::sys::env;
 use crate::sys::exec::{self, Exec, Exit, Job};
-use crate::sys::http::{Client, Head, Http, HttpError, Method, Request};
-use crate::sys::trust::{self, Owners};
+use crate::sys::net::http::{Client, Head, Http, HttpError, Method, Request};
+use crate::sys::time::clock::Clock;
 
 /// The time limit of one try.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -13,11 +13,11 @@ use super::select::{is_forge, is_wanted};
 use crate::config::{Config, Notify};
 use crate::events::{self, Concern, Event, EventLine};
 use crate::state::StateDir;
-use crate::sys::clock::Clock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
 use crate::sys::exec::SystemExec;
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::Clock;
 
 /// The most notices that wait for one receiver. Beyond it, the oldest are dropped.
 const QUEUE_MAX: usize = 100;

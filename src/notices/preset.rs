@@ -10,7 +10,7 @@ use super::select::is_for_people;
 use super::text;
 use crate::config::{HttpUrl, Notify, NotifyKind, hints};
 use crate::events::{EventLevel, EventLine, EventName};
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 use crate::text::sanitize::one_line;
 
 /// The flag of a Discord message that turns the previews of links off.

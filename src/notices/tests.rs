@@ -17,8 +17,9 @@ mod receivers;
 use crate::config::{self, Config, NotifyKind};
 use crate::events::{self, EventLine};
 use crate::state::StateDir;
-use crate::sys::clock::Clock;
-use crate::sys::http::fake::{self, Asked, Log};
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::{Asked, Log};
+use crate::sys::time::clock::Clock;
 
 const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
 const TITLE: &str = "alpha: shop rolled back";

@@ -10,9 +10,9 @@ use super::select::is_for_people;
 use crate::config::{Config, Notify};
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::secrets::hide;
-use crate::sys::clock::Clock;
 use crate::sys::env::hostname;
 use crate::sys::exec::Exec;
+use crate::sys::time::clock::Clock;
 
 /// The end of one receiver's test, with words that hold no secret.
 pub(crate) enum Trial {

@@ -26,7 +26,8 @@ pub mod users;
 
 use crate::problem::{Cause, Problem};
 use crate::state::{CopyStage, DataRecord};
-use crate::sys::{container, folders};
+use crate::sys::container;
+use crate::sys::disk::folders;
 
 /// Deletes the unused copies, and returns true if that changed the record. One that cannot be deleted
 /// is left to the next run.
@@ -70,8 +71,8 @@ fn why_impossible(problem: &Problem) -> Option<&str> {
 mod tests {
     use super::{CopyStage, DataRecord, delete_unused};
     use crate::state::data::tests::snapshot;
-    use crate::sys::files::Files;
-    use crate::sys::folders::exchange;
+    use crate::sys::disk::files::Files;
+    use crate::sys::disk::folders::exchange;
 
     #[test]
     fn an_unused_copy_is_deleted_unless_other_data_has_taken_its_folder() {

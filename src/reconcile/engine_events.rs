@@ -12,7 +12,7 @@ use crate::decide::restarts::Restarts;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
 use crate::problem::{Cause, Problem};
-use crate::sys::stoppable_wait::{StoppableWait, Woken};
+use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
 
 /// The time after which a new listener looks at the containers once. The runs of a start go first.
 const FIRST_LOOK_AFTER: Duration = Duration::from_secs(60);

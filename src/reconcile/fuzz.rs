@@ -23,7 +23,7 @@ use crate::stacks::resolve::inputs::referenced_files::{Variables, mounted, named
 use crate::stacks::resolve::profiles;
 use crate::stacks::resolve::unset_variables::unset_variables;
 use crate::state::StateDir;
-use crate::sys::fs::PATH_BYTES_MAX;
+use crate::sys::disk::fs::PATH_BYTES_MAX;
 use crate::text::dotenv::assignments;
 
 pub(crate) const PARSERS: &[Parser] = &[

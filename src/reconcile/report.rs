@@ -413,8 +413,9 @@ impl Report {
     /// unknown if a registry does not report it.
     pub fn measure(&mut self, clients: &Clients<'_>, images: &BTreeSet<String>) {
         self.pull_bytes = images.iter().map(|image| clients.pull_size(image)).sum();
-        self.free_bytes =
-            clients.info().and_then(|info| crate::sys::fs::free_bytes(&info.image_folder()).ok());
+        self.free_bytes = clients
+            .info()
+            .and_then(|info| crate::sys::disk::fs::free_bytes(&info.image_folder()).ok());
     }
 
     /// The kinds of trouble of all problems and refusals in the report.

@@ -45,7 +45,7 @@ use crate::state::repository::commits;
 use crate::state::runs::compared::Compared;
 use crate::state::runs::skipped;
 use crate::state::{Record, ServiceLock};
-use crate::sys::child_record::ChildRecord;
+use crate::sys::process::child_record::ChildRecord;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 use admit::{Admission, handover};
 use change::todo::Todo;

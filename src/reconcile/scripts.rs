@@ -17,8 +17,8 @@ use crate::reconcile::context::Context;
 use crate::reconcile::report::Outcome;
 use crate::stacks::source::target::short;
 use crate::stacks::stack::Stacks;
+use crate::sys::disk::files::Files;
 use crate::sys::exec::{ExecError, Job, Output};
-use crate::sys::files::Files;
 use crate::{secrets, sys};
 
 /// Number of last lines that are reported when a script fails.

@@ -39,7 +39,7 @@ use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, 
 use crate::decide::waves::{Condition, Dependencies};
 use crate::maps::IntoMap;
 use crate::state::ServiceRecord;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use crate::sys::sha256::sha256;
 use variables::plain;
 

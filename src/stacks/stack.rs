@@ -36,7 +36,7 @@ use crate::stacks::resolve::encrypted::encrypted_values;
 use crate::stacks::resolve::spec::{StackSpec, inputs};
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
 use crate::sys::container;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 pub use stacks::Stacks;
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::images::builds::Recipe;
 use super::record::settings::SettingsPlaces;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 use footprint::Footprint;
 
 /// Age at which a cached model expires.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::ServiceRecord;
 use super::storage::file::is_zero;
 use crate::decide::plan::ServiceKey;
-use crate::sys::folders;
+use crate::sys::disk::folders;
 use crate::text::size::bytes;
 
 /// The time for which the newest snapshot and the previous version outlast `keep_releases`.

@@ -12,7 +12,7 @@ use super::storage::file::StateFile;
 use super::storage::locks::ServiceLock;
 use super::{CopyStage, Record};
 use crate::problem::Problem;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 const NAME: &str = "entries.json";
 

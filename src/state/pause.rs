@@ -14,10 +14,10 @@ use super::storage::dir::{StateDir, service_name};
 use super::storage::file;
 use super::storage::file::StateFile;
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::Clock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
+use crate::sys::time::clock::Clock;
 
 const FOLDER: &str = "paused";
 /// Name of the lock file. No service can have that name.
@@ -154,7 +154,7 @@ mod tests {
 
     use super::{Pause, StateFile};
     use crate::state::{StateDir, pause};
-    use crate::sys::clock::SystemClock;
+    use crate::sys::time::clock::SystemClock;
 
     const GOLDEN: &str = include_str!("../../tests/golden/pause-v1.json");
 

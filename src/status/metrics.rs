@@ -18,7 +18,7 @@ use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
 use crate::state::StoredKey::Known;
 use crate::state::{DataCopy, StateDir};
-use crate::sys::fs::free_bytes;
+use crate::sys::disk::fs::free_bytes;
 use exposition::Exposition;
 
 pub use counters::{DaemonCounters, HookResult};

@@ -3,7 +3,7 @@
 use super::attention::Attention;
 use crate::problem::Cause;
 use crate::state::{DataCopy, DataRecord};
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 use crate::text::dockerignore::excludes;
 use crate::text::size::bytes;
 

@@ -24,10 +24,10 @@ use crate::state::repository::local_work;
 use crate::state::runs::pass_problems;
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::state::{SavedWorkEntry, StateDir, known_services};
-use crate::sys::child_record::ChildRecord;
-use crate::sys::fs::is_full;
-use crate::sys::mount_table::is_read_only;
-use crate::sys::{marks, zone};
+use crate::sys::disk::fs::is_full;
+use crate::sys::disk::mount_table::is_read_only;
+use crate::sys::process::child_record::ChildRecord;
+use crate::sys::time::{marks, zone};
 
 /// The facts about a host, before they are judged.
 pub(crate) struct Survey<'c> {

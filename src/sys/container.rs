@@ -6,12 +6,13 @@ use std::sync::{LazyLock, OnceLock};
 
 use chrono::{DateTime, Utc};
 
+use super::disk::files::Files;
+use super::disk::fs::{real, text_or_empty};
+use super::disk::mount_table;
+use super::disk::mount_table::MountEntry;
+use super::disk::path::follow_links;
 use super::env;
-use super::files::Files;
-use super::fs::{real, text_or_empty};
-use super::identity::Identity;
-use super::mount_table::{self, MountEntry};
-use super::path::follow_links;
+use super::process::identity::Identity;
 use crate::text::sanitize::shell_word;
 
 /// The variable that renew's image sets.
@@ -376,7 +377,7 @@ pub(crate) fn provide_account(Identity { uid, gid }: Identity) {
     if is_marked() && env::account(uid).is_none() && is_own() {
         let text =
             format!("{}user{uid}:x:{uid}:{gid}::/:/bin/sh\n", text_or_empty(accounts, 1 << 20));
-        let written = super::fs::replace(accounts, text.as_bytes());
+        let written = super::disk::fs::replace(accounts, text.as_bytes());
         if let Err(cause) = written.and_then(|()| Files::OWN.set_mode(accounts, 0o644)) {
             log::debug!("cannot add user {uid} to {}: {cause}", accounts.display());
         }

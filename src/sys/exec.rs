@@ -10,9 +10,9 @@ use std::{fmt, io};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::sys::child_record::{ChildRecord, MARK};
-use crate::sys::pipes::{Pipes, STDOUT_BYTES_MAX};
-use crate::sys::spool;
+use crate::sys::disk::spool;
+use crate::sys::process::child_record::{ChildRecord, MARK};
+use crate::sys::process::pipes::{Pipes, STDOUT_BYTES_MAX};
 
 pub mod attached;
 pub(crate) mod background;
@@ -22,8 +22,8 @@ pub mod helper;
 mod job;
 pub mod replace;
 
-pub use crate::sys::cancel::Cancel;
-pub use crate::sys::identity::Identity;
+pub use crate::sys::process::identity::Identity;
+pub use crate::sys::threads::cancel::Cancel;
 use deadline::Deadline;
 pub use job::{Job, Output, Progress, Redirect};
 

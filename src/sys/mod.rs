@@ -1,43 +1,20 @@
 //! The narrow door to everything that is not deterministic: clock, child processes, files, locks,
 //! the network and the environment. Nothing here knows what a service or a stack is.
 
-pub mod beneath;
-pub mod cancel;
-pub mod child_record;
-pub mod clock;
 pub(crate) mod container;
-pub mod crypto;
-pub mod dns;
-pub mod doorbell;
+pub(crate) mod disk;
 pub mod env;
 pub mod exec;
-pub mod files;
-pub(crate) mod flush;
-pub(crate) mod folders;
-pub mod fs;
-pub(crate) mod host_path;
-pub mod http;
-pub mod identity;
-pub mod in_place;
-pub mod interfaces;
-pub mod lock;
-pub mod marks;
-pub(crate) mod mount_table;
-pub mod mutex;
+pub(crate) mod net;
 pub mod notify;
-pub mod open_watch;
-pub mod overlap;
-pub mod path;
-pub mod pipes;
-pub mod ports;
-pub mod processes;
+pub(crate) mod process;
 pub mod sha256;
-pub mod shell_text;
-pub mod signal;
-pub mod spool;
-pub mod stop;
-pub mod stoppable_wait;
-pub mod temp;
+pub(crate) mod threads;
+pub(crate) mod time;
 pub mod timers;
-pub mod trust;
-pub mod zone;
+
+pub use disk::{beneath, files, fs, in_place, lock, open_watch, path, spool, temp, trust};
+pub use net::{crypto, dns, http, interfaces, ports};
+pub use process::{child_record, identity, pipes, processes, shell_text, signal};
+pub use threads::{cancel, doorbell, mutex, overlap, stop, stoppable_wait};
+pub use time::{clock, marks, zone};

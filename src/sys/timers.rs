@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::files::Files;
-use super::fs::{is_executable, text_or_empty};
-use super::shell_text::code;
+use super::disk::files::Files;
+use super::disk::fs::{is_executable, text_or_empty};
+use super::process::shell_text::code;
 
 /// The folders of system units, the one that wins first (systemd.unit(5)).
 const UNITS: &[&str] = &[

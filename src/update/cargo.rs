@@ -8,10 +8,11 @@ use semver::{Version, VersionReq};
 use super::download::BINARY_BYTES_MAX;
 use crate::git::remote::tags;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_bounded, text_or_empty};
+use crate::sys::disk::trust;
+use crate::sys::env;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, text_or_empty};
-use crate::sys::{env, trust};
 use crate::text::sanitize::one_line;
 
 /// The space that is reserved for sources and build products.

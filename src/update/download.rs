@@ -12,9 +12,9 @@ use semver::Version;
 use crate::config::HttpUrl;
 use crate::problem::{Cause, Problem};
 use crate::secrets::Secrets;
+use crate::sys::disk::fs::read_bounded;
 use crate::sys::exec::Cancel;
-use crate::sys::fs::read_bounded;
-use crate::sys::http::{Client, Http, Method, Request};
+use crate::sys::net::http::{Client, Http, Method, Request};
 use crate::text::sanitize::one_line;
 
 /// The largest binary, which leaves room for a debug build.

@@ -12,7 +12,7 @@ use crate::decide::window::{Opening, opening};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::state::self_update::slots::{Slots, UpdateSearch};
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// The first pause after a failure, and the pause between two requests for the lease.
 const RETRY_AFTER: Duration = Duration::from_secs(120);

@@ -8,9 +8,9 @@ use crate::problem::Problem;
 use crate::state::self_update::backup::StateBackup;
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::state::self_update::slots::{Installed, Slots, TRIAL_MAX, TRIES};
-use crate::sys::child_record::ChildRecord;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
+use crate::sys::process::child_record::ChildRecord;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// A process that can take part in a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use crate::problem::{Cause, Owner, Problem};
 use crate::state::self_update::backup::StateBackup;
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::state::self_update::slots::{Slots, TRIAL_MAX, TRIAL_MIN, TRIES, Trial};
-use crate::sys::child_record::ChildRecord;
 use crate::sys::exec::Exec;
+use crate::sys::process::child_record::ChildRecord;
 
 /// The observations of a process on trial.
 #[derive(Debug, Default)]

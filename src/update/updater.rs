@@ -20,13 +20,13 @@ use crate::state::self_update::slots::{
     BadVersion, Installed, SlotName, Slots, Trial, UpdateSearch,
 };
 use crate::state::{History, leases};
-use crate::sys::child_record::ChildRecord;
-use crate::sys::clock::Clock;
 use crate::sys::container;
+use crate::sys::disk::fs::{free_bytes, is_noexec, real};
+use crate::sys::disk::lock::Lock;
 use crate::sys::exec::{Cancel, SystemExec};
-use crate::sys::fs::{free_bytes, is_noexec, real};
-use crate::sys::lock::Lock;
+use crate::sys::process::child_record::ChildRecord;
 use crate::sys::sha256::sha256;
+use crate::sys::time::clock::Clock;
 
 /// Time that the build of a killed renew gets to end.
 const LEFTOVER_PATIENCE: Duration = Duration::from_secs(5);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::worker::{INPUT, ORDER, STATISTICS};
 use super::{Parser, corpus, parsers, seen};
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::env;
 use crate::sys::exec::{Done, Exec, Job, SystemExec};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The number of generated inputs per parser, unless `SECONDS` is set.
 const INPUTS: &str = "300";

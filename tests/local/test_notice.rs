@@ -1,6 +1,6 @@
 //! `renew test-notice`, with receivers on loopback and real commands.
 
-#[path = "../../src/sys/http/fake.rs"]
+#[path = "../../src/sys/net/http/fake.rs"]
 #[allow(dead_code, reason = "shared with the unit tests, which use all of it")]
 mod fake;
 

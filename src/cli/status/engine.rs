@@ -10,8 +10,8 @@ use crate::config::Config;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::look_at_health;
 use crate::status::{Overview, Survey};
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// After this time the stored status is shown.
 pub const DEADLINE: Duration = Duration::from_secs(10);

@@ -12,8 +12,8 @@ use crate::config::{self, ConfigFile, Diagnostic, Loaded, Service, disk, tree_to
 use crate::problem::{Cause, Problem};
 use crate::stacks::stack::trial::Trial;
 use crate::stacks::stack::trial::copy::CloneCopy;
+use crate::sys::disk::fs::real;
 use crate::sys::env;
-use crate::sys::fs::real;
 use crate::{git, init};
 
 /// The time limit for listing the files of a clone.

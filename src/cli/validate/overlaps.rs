@@ -7,8 +7,8 @@ use crate::cli::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, PlaceKind};
 use crate::stacks::stack::overlaps::obstacles_to_overlap;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// Checks all services. A stack that does not resolve here is passed over, since `renew plan` tells.
 pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {

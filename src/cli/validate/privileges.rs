@@ -12,8 +12,8 @@ use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_
 use crate::problem::Cause;
 use crate::stacks::stack::containment::covers;
 use crate::stacks::stack::containment::requests::asked_for;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// The result of the comparison.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@ use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, Place, PlaceKind, Service};
 use crate::problem::Cause;
 use crate::stacks::stack::working_tree::settings_in_working_tree;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// A setting that a stack may have under `x-renew`, and that some place gives.
 #[derive(Debug, Clone, Serialize)]

@@ -8,8 +8,8 @@ use crate::config::value::ValueError;
 use crate::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::unmounted_entries;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// Returns the warnings about snapshots. The file loads all the same, since a run
 /// blocks only the changes concerned.

@@ -19,8 +19,8 @@ use crate::state::StateDir;
 use crate::state::repository::head::Head;
 use crate::state::repository::pushed;
 use crate::status::Conditions;
-use crate::sys::clock::SystemClock;
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// From the shortest abbreviation that git takes to a whole SHA-256.
 const ID_CHARS: RangeInclusive<usize> = 4..=64;

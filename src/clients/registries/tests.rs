@@ -9,10 +9,11 @@ use crate::clients::process_cache::ProcessCache;
 use crate::clients::{Clients, DockerPlace, EngineAddress, LookupFailureKind as Kind};
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
-use crate::sys::clock::SystemClock;
 use crate::sys::exec::SystemExec;
-use crate::sys::http::fake::{self, Asked, answer};
-use crate::sys::stop::Stop;
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::{Asked, answer};
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::SystemClock;
 
 /// A host with its engine's socket and docker's configuration in a folder. `about` is what the
 /// engine says of itself.

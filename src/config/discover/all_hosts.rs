@@ -11,7 +11,7 @@ use super::working_tree::{as_if_committed, reached};
 use super::{name_of, unnamed};
 use crate::config::{Config, FILE_BYTES_MAX, HostGlob, Service, ServiceName};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::read_bounded;
+use crate::sys::disk::fs::read_bounded;
 
 /// In place of `{host}`, this fits every name.
 const ANY_HOST: &str = "*";

@@ -10,10 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use super::choice::Choice;
 use super::reasons::Flaw;
-use crate::sys::fs::{self, Stamp};
-use crate::sys::lock::Lock;
-use crate::sys::path::normal;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::fs::Stamp;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::path::normal;
+use crate::sys::disk::trust::Owners;
+use crate::sys::disk::{fs, trust};
 use crate::text::yaml::{Yaml, may_be_stack};
 
 const FORMAT: u32 = 1;

@@ -18,8 +18,8 @@ use super::reasons::{Flaw, Unused};
 use crate::config::default_files::{self, ENV, OVERRIDE, compose_files_among};
 use crate::maps::IntoMap;
 use crate::problem::foreign::decrypt::is_encrypted;
-use crate::sys::fs::{Stamp, real, text_or_empty};
-use crate::sys::path::normal;
+use crate::sys::disk::fs::{Stamp, real, text_or_empty};
+use crate::sys::disk::path::normal;
 use crate::text::dotenv;
 
 /// A larger `.env` is not read, neither here nor from a commit.

@@ -6,7 +6,7 @@ use super::catalogue::Catalogue;
 use super::choice::Choice;
 use super::reasons;
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::paths_in;
+use crate::sys::disk::fs::paths_in;
 
 /// A file or a `COMPOSE_FILE` that compose would take, and renew does not.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::default_files::ENV;
 use crate::problem::{Cause, Problem};
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// The way to name files that a folder does not stand for.
 const WRITE_ENTRY: &str = "write an entry that has the stack's files in compose_files";

@@ -6,8 +6,8 @@ use super::catalogue::{Catalogue, StackFolder};
 use super::choice::{Choice, Folder, NoEvidence};
 use super::entry::Entry;
 use crate::config::{Config, FILE_BYTES_MAX};
+use crate::sys::disk::fs::{paths_in, read_bounded};
 use crate::sys::env;
-use crate::sys::fs::{paths_in, read_bounded};
 
 impl Config {
     /// Lists the stacks that a pattern reaches. `choose` has the facts for [`Folder::choose`].

@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::Path;
 
 use super::{ValueError, path};
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 use crate::text::glob::wildcard;
 
 const HOST: &str = "{host}";

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::config::value::{ValueError, plain};
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// Longest address of a Unix socket: `sun_path` of unix(7) less its final NUL.
 pub const SOCKET_BYTES_MAX: usize = 107;

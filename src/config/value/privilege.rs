@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::choice::{Thing, Whole};
 use super::{ValueError, plain};
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use crate::text::suggest::nearest;
 
 /// The capabilities of capabilities(7), as compose files name them.

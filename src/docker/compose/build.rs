@@ -9,8 +9,8 @@ use super::Compose;
 use super::options::Scope;
 use crate::problem::Problem;
 use crate::sys;
+use crate::sys::disk::files::Files;
 use crate::sys::exec::{Done, Job, Output};
-use crate::sys::files::Files;
 use crate::text::yaml::Yaml;
 
 /// The variables of renew's environment that a build gets: the choice of the classic builder, and

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use crate::docker::credentials::extra_plugin_dirs;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 
 /// The folders that docker searches after those of its configuration.
 const SYSTEM_DIRS: &[&str] = &[

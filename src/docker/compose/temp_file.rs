@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::replace;
-use crate::sys::temp::TempDir;
+use crate::sys::disk::fs::replace;
+use crate::sys::disk::temp::TempDir;
 
 /// A file in a private folder of its own. Both are removed on drop.
 pub struct TempFile {

@@ -10,7 +10,7 @@ use crate::problem::foreign::compose::{
     unset_variable, without_warnings,
 };
 use crate::problem::{Cause, Problem, SET_VARIABLES};
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 
 /// Prefixes of the URLs from which compose loads files (its `remote` package).
 const ADDRESSES: [&str; 7] =

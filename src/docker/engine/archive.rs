@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::client::{Engine, refusal};
 use super::error::EngineError;
 use super::types::ContainerId;
-use crate::sys::http::{Method, escape};
+use crate::sys::net::http::{Method, escape};
 
 /// Far more than a compose file or a variable holds. A container may have put anything at the path.
 const ARCHIVE_BYTES_MAX: u64 = 8 * 1024 * 1024;

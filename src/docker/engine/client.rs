@@ -10,7 +10,7 @@ use super::error::EngineError;
 use super::types::Info;
 use super::wire;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{
+use crate::sys::net::http::{
     Client, Http, HttpError, Method, OpenConnection, Request, Response, escape,
 };
 

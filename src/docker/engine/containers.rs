@@ -14,8 +14,8 @@ use super::outgoing::Outgoing;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
 use crate::sys::container;
-use crate::sys::http::{Method, escape};
-use crate::sys::ports::Port;
+use crate::sys::net::http::{Method, escape};
+use crate::sys::net::ports::Port;
 
 /// Set on every container of a compose project.
 pub(super) const PROJECT: &str = "com.docker.compose.project";

@@ -18,7 +18,7 @@ use crate::maps::IntoMap;
 use crate::sys::container::{
     self, Access, ComposeOrigin, Grant, Lifetime, Namespace, OwnContainer, OwnMount,
 };
-use crate::sys::ports::{Port, Protocol};
+use crate::sys::net::ports::{Port, Protocol};
 
 /// The row of `DriverStatus` by which an engine shows that it uses the containerd image store.
 const SNAPSHOTTER: [&str; 2] = ["driver-type", "io.containerd.snapshotter.v1"];

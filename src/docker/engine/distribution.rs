@@ -10,7 +10,7 @@ use super::wire;
 use crate::docker::credentials::RegistryAuth;
 use crate::docker::digest::Digest;
 use crate::docker::reference::Named;
-use crate::sys::http::{HttpError, PolledResponse};
+use crate::sys::net::http::{HttpError, PolledResponse};
 
 /// An answer lists the platforms of one image, and stays far below.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;

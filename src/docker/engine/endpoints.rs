@@ -9,7 +9,7 @@ use super::error::EngineError;
 use super::outgoing::usual_name;
 use super::types::Container;
 use crate::docker::temporary_name::real_name;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// The keys of an endpoint that `docker network connect` can set. The engine fills in the others.
 const CHOSEN: [&str; 5] = ["Aliases", "IPAMConfig", "Links", "DriverOpts", "GwPriority"];

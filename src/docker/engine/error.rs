@@ -6,7 +6,7 @@ use std::{fmt, io};
 
 use crate::problem::foreign::hints::diagnose;
 use crate::sys::container;
-use crate::sys::http::HttpError;
+use crate::sys::net::http::HttpError;
 
 /// The resolution for a refusal that has no known hint.
 const SEE_LOG: &str = "the engine's log has more: `journalctl -u docker`";

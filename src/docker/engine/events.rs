@@ -11,7 +11,7 @@ use super::error::EngineError;
 use super::types::ContainerId;
 use super::wire;
 use crate::maps::IntoMap;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// The label with the name of a compose service.
 pub(super) const SERVICE: &str = "com.docker.compose.service";
@@ -268,7 +268,7 @@ mod tests {
 
     use super::{ContainerEvent, EventKind};
     use crate::docker::engine::tests::engine;
-    use crate::sys::http::fake::answer;
+    use crate::sys::net::http::fake::answer;
 
     const TOLD: &str = r#"{"Type":"container","Action":"start","timeNano":2000000005,"Actor":{"ID":"b",
         "Attributes":{"com.docker.compose.service":"web"}}}

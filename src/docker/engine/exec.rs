@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::client::Engine;
 use super::error::EngineError;
 use super::types::ContainerId;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// A command that was started in a container.
 pub(crate) struct ExecId(String);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::types::{Container, State};
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// Set on the container of a hook, from compose 5.5.1 on.
 pub(crate) const HOOK: &str = "com.docker.compose.hook";

@@ -10,7 +10,7 @@ use super::error::EngineError;
 use super::types::{Container, ContainerMount, Image};
 use crate::docker::reference::Reference;
 use crate::maps::IntoMap;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// Set on a container that only keeps its image from being pruned.
 const HOLDER: &str = "renew.holder";

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::types::{ImageStore, Info};
 use crate::sys::container;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 
 /// containerd's defaults (`defaults/defaults_unix.go` in its source).
 const CONFIG: &str = "/etc/containerd/config.toml";

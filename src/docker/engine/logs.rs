@@ -7,7 +7,7 @@ use super::client::{Engine, refusal};
 use super::error::EngineError;
 use super::types::{ContainerId, Environment};
 use super::wire::LogSource;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 /// The head of a frame: the stream, three zeros, the length in four bytes (Engine API, "Attach to a
 /// container").
@@ -96,7 +96,7 @@ mod tests {
     use super::unframed;
     use crate::docker::engine::ContainerId;
     use crate::docker::engine::tests::engine;
-    use crate::sys::http::fake::answer;
+    use crate::sys::net::http::fake::answer;
 
     #[test]
     fn a_log_tail_includes_the_environment_given_to_the_container() {

@@ -14,7 +14,7 @@ use crate::docker::reference::Named;
 use crate::problem::Cause;
 use crate::problem::foreign::pull::{LayerStatus, pull_cause};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{HttpError, PolledResponse, escape};
+use crate::sys::net::http::{HttpError, PolledResponse, escape};
 
 /// No line of a pull comes near this; a longer one is an error.
 const LINE_BYTES_MAX: usize = 1024 * 1024;

@@ -17,7 +17,7 @@ use super::wire;
 use crate::docker::digest::Digest;
 use crate::docker::reference::{Named, Reference};
 use crate::maps::IntoMap;
-use crate::sys::http::{Method, escape, escape_path};
+use crate::sys::net::http::{Method, escape, escape_path};
 
 /// The way by which an image came to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

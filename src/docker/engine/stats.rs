@@ -8,7 +8,7 @@ use super::client::Engine;
 use super::error::EngineError;
 use super::types::ContainerId;
 use crate::decide::verdict::activity::WorkCounters;
-use crate::sys::http::escape;
+use crate::sys::net::http::escape;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

@@ -13,7 +13,7 @@ use super::types::{ContainerId, State};
 use super::wire;
 use crate::decide::debounce::{Lifecycle, ReplicaKey};
 use crate::decide::plan::ServiceKey;
-use crate::sys::http::{HttpError, OpenConnection};
+use crate::sys::net::http::{HttpError, OpenConnection};
 
 /// An event of a container that belongs to a compose service.
 #[derive(Debug)]

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::docker::digest::Digest;
 use crate::docker::reference::Reference;
-use crate::sys::http::fake::{self, Asked, Log, answer};
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::{Asked, Log, answer};
 
 const LONG: Duration = Duration::from_secs(60);
 
@@ -84,13 +85,13 @@ fn an_engine_error_has_a_resolution() {
     drop(std::os::unix::net::UnixListener::bind(&socket).unwrap());
     // A test beside this one may be between fork and exec, and hold the listener that much longer.
     let connect = || std::os::unix::net::UnixStream::connect(&socket).err();
-    crate::sys::clock::wait_for("the listener to close", connect);
+    crate::sys::time::clock::wait_for("the listener to close", connect);
     let stale = Engine::connect(Some(&format!("unix://{}", socket.display()))).unwrap_err();
     assert!(matches!(stale, EngineError::NotRunning(_)), "{stale}");
 
     let denied = EngineError::from_http(
         &PathBuf::from("/s"),
-        crate::sys::http::HttpError::Io(std::io::ErrorKind::PermissionDenied.into()),
+        crate::sys::net::http::HttpError::Io(std::io::ErrorKind::PermissionDenied.into()),
     );
     assert!(denied.way_out().contains("group docker"), "{denied}");
 

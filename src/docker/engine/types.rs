@@ -11,8 +11,8 @@ use chrono::{DateTime, Utc};
 use crate::decide::plan::ServiceKey;
 use crate::docker::digest::Digest;
 use crate::problem::foreign::engine::StatusText;
-use crate::sys::http::Cidr;
-use crate::sys::ports::Port;
+use crate::sys::net::http::Cidr;
+use crate::sys::net::ports::Port;
 
 mod health;
 mod id;
@@ -221,7 +221,7 @@ impl Container {
     /// Finds a bind mount that contains the real path `path` of the host.
     pub fn mount_around(&self, path: &Path) -> Option<&ContainerMount> {
         let mut binds = self.mounts.iter().filter(|mount| mount.kind == "bind");
-        binds.find(|mount| path.starts_with(crate::sys::fs::real(Path::new(&mount.source))))
+        binds.find(|mount| path.starts_with(crate::sys::disk::fs::real(Path::new(&mount.source))))
     }
 
     /// Returns true if it runs, and has passed its health check if it has one.

@@ -21,11 +21,11 @@ use serde_json::Value;
 use super::client::Engine;
 use super::hooks::NewHook;
 use super::types::ContainerId;
+use crate::sys::disk::temp::TempDir;
+use crate::sys::disk::trust::temp_dir;
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Client, Http, Method, Request};
-use crate::sys::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
-use crate::sys::temp::TempDir;
-use crate::sys::trust::temp_dir;
+use crate::sys::net::http::{Client, Http, Method, Request};
+use crate::sys::threads::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
 
 /// The limit for the head of a request, far above what compose sends.
 const HEAD_BYTES_MAX: u64 = 64 << 10;

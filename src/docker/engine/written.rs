@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::client::{Engine, refusal};
 use super::error::EngineError;
 use super::types::ContainerId;
-use crate::sys::http::{Method, escape};
+use crate::sys::net::http::{Method, escape};
 
 /// The `Kind` of a path that the container has removed.
 const DELETED: u8 = 2;

@@ -14,7 +14,7 @@ use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::login::login_for;
 use crate::docker::reference::Named;
 use crate::sys::exec::ExecError;
-use crate::sys::http::{Head, Method, Request, escape};
+use crate::sys::net::http::{Head, Method, Request, escape};
 
 /// Registries whose token server has another name, well known and https.
 const TOKEN_SERVERS: &[(&str, &str)] =

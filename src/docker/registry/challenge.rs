@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::sys::http::Head;
+use crate::sys::net::http::Head;
 
 /// The authentication that a registry demands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +65,7 @@ fn parameters(text: &str) -> BTreeMap<String, String> {
 #[cfg(test)]
 mod tests {
     use super::Challenge;
-    use crate::sys::http::Head;
+    use crate::sys::net::http::Head;
 
     fn bearer(realm: &str, service: Option<&str>, scope: Option<&str>) -> Option<Challenge> {
         Some(Challenge::Bearer {

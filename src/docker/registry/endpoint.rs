@@ -4,7 +4,7 @@
 use super::error::RegistryError;
 use super::route::{Routes, Site, split_url};
 use crate::docker::reference::HUB;
-use crate::sys::http::{Request, Response};
+use crate::sys::net::http::{Request, Response};
 
 /// The host behind the name docker.io.
 pub(super) const HUB_HOST: &str = "registry-1.docker.io";
@@ -63,7 +63,8 @@ mod tests {
     use super::endpoints;
     use crate::docker::digest::Digest;
     use crate::docker::engine::InsecureRegistries;
-    use crate::sys::http::fake::{self, answer};
+    use crate::sys::net::http::fake;
+    use crate::sys::net::http::fake::answer;
 
     #[test]
     fn mirrors_come_first_and_are_of_the_hub_alone() {

@@ -9,7 +9,7 @@ use crate::docker::credentials::CredentialsError;
 use crate::docker::login::login_for;
 use crate::docker::reference::Named;
 use crate::sys::container;
-use crate::sys::http::{Head, HttpError};
+use crate::sys::net::http::{Head, HttpError};
 
 /// The reason why a request to a registry failed.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use super::route::{redirect_target, split_url};
 use super::tests::{client, name, with_password};
 use crate::docker::engine::Platform;
 use crate::fuzz::{Parser, seen, text};
-use crate::sys::http::Head;
+use crate::sys::net::http::Head;
 
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {

@@ -7,8 +7,9 @@ use std::path::Path;
 use super::endpoint::{Endpoint, HUB_HOST, mirror};
 use super::route::{Scheme, SiteTrust, authorities_in};
 use crate::docker::reference::{HUB, Named};
-use crate::sys::http::escape;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
+use crate::sys::net::http::escape;
 
 /// No such file comes near this.
 const FILE_BYTES_MAX: u64 = 64 * 1024;

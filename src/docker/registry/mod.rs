@@ -10,9 +10,9 @@ use crate::docker::credentials::Credentials;
 use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
 use crate::docker::reference::Named;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::http::{Method, Request, Response};
-use crate::sys::mutex::locked;
+use crate::sys::net::http::{Method, Request, Response};
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 mod auth;
 mod challenge;

@@ -16,7 +16,7 @@ mod tests {
     use super::super::{RegistryClient, RegistryConfig};
     use crate::docker::digest::Digest;
     use crate::docker::engine::InsecureRegistries;
-    use crate::sys::http::fake::answer;
+    use crate::sys::net::http::fake::answer;
 
     const AUTHORITY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/tls/authority.pem");
     const CERTIFICATE: &[u8] = include_bytes!("../../../tests/support/tls/server.der");
@@ -27,7 +27,7 @@ mod tests {
     fn registry(other: Option<&str>) -> (String, Receiver<String>) {
         let certificate = CertificateDer::from(CERTIFICATE.to_vec());
         let key = PrivatePkcs8KeyDer::from(KEY.to_vec());
-        let provider = Arc::new(crate::sys::crypto::provider());
+        let provider = Arc::new(crate::sys::net::crypto::provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -8,10 +8,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::docker::engine::InsecureRegistries;
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::http::{Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via};
-use crate::sys::mutex::locked;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
+use crate::sys::net::http::{
+    Client, Head, Http, HttpError, Method, Request, Response, TlsTrust, Via,
+};
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::{Clock, SystemClock};
 use crate::text::url::UrlParts;
 
 /// No bundle of certificate authorities comes near this.
@@ -232,7 +235,7 @@ impl Routes {
             ways.push((Scheme::Https, TlsTrust::Anyone));
             ways.push((Scheme::Http, TlsTrust::Public));
         } else {
-            let system = crate::sys::http::authorities(&self.config.system_roots);
+            let system = crate::sys::net::http::authorities(&self.config.system_roots);
             let mut files = self.own_certificates(site)?;
             if files.is_empty() {
                 ways.push((Scheme::Https, TlsTrust::Public));
@@ -285,7 +288,7 @@ impl Route {
 mod tests {
     use super::super::tests::{Wallet, client};
     use super::{Scheme, Site};
-    use crate::sys::http::TlsTrust;
+    use crate::sys::net::http::TlsTrust;
 
     #[test]
     fn a_name_that_is_not_loopback_by_its_letters_gets_verified_https_only() {

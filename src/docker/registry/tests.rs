@@ -15,7 +15,8 @@ use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{InsecureRegistries, Platform};
 use crate::docker::reference::{Named, Reference};
-use crate::sys::http::fake::{self, Asked, Log, answer};
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::{Asked, Log, answer};
 
 pub(super) const PASSWORD: &str = "hunter2";
 const BASIC: &str = "Basic dTpodW50ZXIy";

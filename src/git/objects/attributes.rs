@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use crate::git::handle::Git;
 use crate::git::worktree::index::PATHS_MAX;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::temp::TempDir;
 use crate::sys::exec::{Done, Redirect};
-use crate::sys::temp::TempDir;
 
 /// The name of a file with attributes (gitattributes(5)).
 pub(in crate::git) const FILE: &str = ".gitattributes";

@@ -71,7 +71,7 @@ struct Span {
 
 impl Span {
     /// The span of a `record` at offset `at`, unless it is malformed. The limit on a child's output
-    /// (`sys::pipes`) keeps offsets small enough.
+    /// (`sys::process::pipes`) keeps offsets small enough.
     fn of(record: &str, at: usize) -> Option<Span> {
         let end = at + record.len();
         let path = end - read_record(record)?.path.len();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::git::handle::Git;
 use crate::git::locks::{STALE_S, is_open};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The number of packs above which they are combined (git-config(1), `gc.autoPackLimit`).
 const PACKS_MAX: usize = 50;

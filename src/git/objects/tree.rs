@@ -15,7 +15,7 @@ use crate::git::worktree::sparse;
 use crate::maps::IntoMap;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Problem, Trouble};
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// The listing of a tree and its submodules, while it is being built.
 #[derive(Debug, Default)]

@@ -11,10 +11,10 @@ use crate::git::handle::Git;
 use crate::git::worktree::filtered::ATTRIBUTES;
 use crate::git::worktree::unsupported::{POINTER_BYTES_MAX, Unsupported, is_pointer};
 use crate::problem::{Cause, Problem};
-use crate::sys::beneath::Beneath;
+use crate::sys::disk::beneath::Beneath;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::read_bounded;
 use crate::sys::exec::Redirect;
-use crate::sys::files::Files;
-use crate::sys::fs::read_bounded;
 
 /// A larger file goes from git straight to the disk.
 const IN_MEMORY_BYTES_MAX: u64 = 4 << 20;

@@ -12,8 +12,8 @@ use crate::git::objects::{Commit, EMPTY_TREES};
 use crate::git::remote::clone::{cannot_make, rename_durably, staging_dir};
 use crate::git::settings::check_tree_path;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::files::Files;
 use crate::sys::exec::Exec;
-use crate::sys::files::Files;
 
 /// Creates a git directory for SHA-1 in `dir`, completely or not at all.
 ///

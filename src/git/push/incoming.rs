@@ -11,8 +11,8 @@ use crate::git::objects::{Commit, packs};
 use crate::git::repair::add_packs;
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::temp::TempDir;
 use crate::sys::exec::Redirect;
-use crate::sys::temp::TempDir;
 
 /// The folder of the references that keep pushed commits, each under its id.
 pub(in crate::git) const PUSHED_REFS: &str = "refs/renew/pushed";

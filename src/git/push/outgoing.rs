@@ -9,8 +9,9 @@ use std::time::Duration;
 use crate::git::command::exec_problem;
 use crate::git::objects::is_id;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::spool;
+use crate::sys::env;
 use crate::sys::exec::{Done, Exec, Exit, Job, Redirect};
-use crate::sys::{env, spool};
 
 /// The trailer that marks a commit as a snapshot of a working tree.
 pub(in crate::git) const WORKING_TREE_TRAILER: &str = "Renew-Snapshot: true";

@@ -10,7 +10,7 @@ use crate::git::handle::{CredentialSettings, Git, Token};
 use crate::git::redact;
 use crate::problem::{Cause, Problem};
 use crate::secrets::{self, Secrets};
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 /// The credential files of one repository. For a file that is not given, the git and ssh
 /// configuration of the tree's owner applies.

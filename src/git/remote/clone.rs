@@ -20,12 +20,12 @@ use crate::git::worktree::moves::{Move, Moves};
 use crate::git::worktree::{checkout, differences, position};
 use crate::problem::foreign::git::{GitMessage, has_unknown_authority, lacks_branch};
 use crate::problem::{Cause, Problem};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::{Lock, LockError};
+use crate::sys::disk::temp::TempDir;
+use crate::sys::disk::{flush, trust};
 use crate::sys::exec::{Cancel, Exec};
-use crate::sys::files::Files;
-use crate::sys::lock::{Lock, LockError};
-use crate::sys::temp::TempDir;
-use crate::sys::{flush, trust};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The repository and the branch to clone.
 #[derive(Debug, Clone, Copy)]

@@ -5,8 +5,8 @@ use crate::git::flush;
 use crate::git::handle::Git;
 use crate::git::objects::{Commit, packs};
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::temp::TempDir;
 use crate::sys::exec::Exit;
-use crate::sys::temp::TempDir;
 
 /// A fetch that leaves `FETCH_HEAD`, tags, other branches and submodules alone.
 pub(in crate::git) const FETCH: [&str; 6] = [

@@ -7,7 +7,8 @@ use std::path::Path;
 use crate::git::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::trust::{self, Owners};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::Owners;
 
 /// The protection that a file needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::git::handle::Git;
 use crate::git::redact;
 use crate::problem::{Cause, Problem};
+use crate::sys::disk::trust;
 use crate::sys::exec::Exec;
-use crate::sys::trust;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(25);
 const CLONE_TIMEOUT: Duration = Duration::from_secs(600);

@@ -6,9 +6,9 @@ use std::io;
 use crate::git::handle::Git;
 use crate::problem::{Cause, Problem};
 use crate::sys;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::temp::TempDir;
 use crate::sys::exec::{Done, ExecError, Job};
-use crate::sys::files::Files;
-use crate::sys::temp::TempDir;
 
 /// A folder in which the signature tools run.
 pub(in crate::git) struct SignatureDir<'g> {

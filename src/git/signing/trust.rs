@@ -16,7 +16,8 @@ use crate::git::remote::permissions;
 use crate::git::remote::permissions::{FileReader, Protection};
 use crate::problem::foreign::git::KeygenMessage;
 use crate::problem::{Cause, Problem};
-use crate::sys::trust::{self, Owners, ReadError};
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::{Owners, ReadError};
 
 /// The name of the list in messages.
 const FIELD: &str = "repo.allowed_signers";

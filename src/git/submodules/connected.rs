@@ -12,8 +12,8 @@ use crate::git::objects::{Blob, SUBMODULE, is_id};
 use crate::git::settings;
 use crate::git::worktree::index;
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Files;
-use crate::sys::path::normal;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::path::normal;
 
 /// The git directory that a submodule's folder is connected to.
 pub(in crate::git) enum StoreLink {

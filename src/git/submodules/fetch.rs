@@ -15,7 +15,7 @@ use crate::git::remote::remote_url::{BareUser, check_url};
 use crate::problem::foreign::git::GitMessage;
 use crate::problem::{Cause, Problem};
 use crate::sys::exec::Done;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// The repository that names a submodule.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use crate::git::handle::Git;
 use crate::git::objects::{Blob, Commit, SUBMODULE};
 use crate::git::submodules::{connected, gitmodules, updates};
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Need;
+use crate::sys::disk::files::Need;
 
 /// Up to this size, reading a file is about as cheap as asking git for its former size.
 const LARGE_BYTES: u64 = 1 << 20;

@@ -11,7 +11,7 @@ use crate::git::objects::listing::TreeEntry;
 use crate::git::objects::{Blob, Commit, SUBMODULE, attributes};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 /// The attributes that convert a file on checkout (gitattributes(5)). Line endings do not matter to
 /// the programs that read an export.

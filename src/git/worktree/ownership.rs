@@ -13,10 +13,10 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::git::handle::Git;
-use crate::sys::beneath::Beneath;
-use crate::sys::child_record::ChildRecord;
-use crate::sys::files::Files;
-use crate::sys::fs::read_own;
+use crate::sys::disk::beneath::Beneath;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::read_own;
+use crate::sys::process::child_record::ChildRecord;
 
 /// The most deleted files that are remembered.
 const DELETED_MAX: usize = 1_000;

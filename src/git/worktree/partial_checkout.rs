@@ -15,8 +15,8 @@ use crate::git::handle::Git;
 use crate::git::objects::{Blob, Commit, SUBMODULE, is_id};
 use crate::git::submodules::connected;
 use crate::problem::Problem;
-use crate::sys::child_record::ChildRecord;
-use crate::sys::fs::{read_bounded, replace};
+use crate::sys::disk::fs::{read_bounded, replace};
+use crate::sys::process::child_record::ChildRecord;
 
 /// Larger files are left to an operator, because both versions are compared in memory.
 const BYTES_MAX: u64 = 64 << 20;

@@ -12,7 +12,7 @@ use crate::git::handle::Git;
 use crate::git::objects::object_format::scratch;
 use crate::git::objects::{EMPTY_TREES, FILE};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 /// The file of the patterns, in the git directory.
 const PATTERNS: &str = "info/sparse-checkout";

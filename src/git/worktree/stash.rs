@@ -18,8 +18,8 @@ use crate::git::submodules::connected::StoreLink;
 use crate::git::submodules::updates::SubmoduleUpdate;
 use crate::git::submodules::{connected, updates};
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Need;
-use crate::sys::temp::TempDir;
+use crate::sys::disk::files::Need;
+use crate::sys::disk::temp::TempDir;
 
 /// The most objects in one search of the history, because arguments have a limit.
 const SOUGHT_MAX: usize = 1000;

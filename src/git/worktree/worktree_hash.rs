@@ -10,8 +10,8 @@ use crate::git::handle::Git;
 use crate::git::objects::{Blob, FILE, LINK};
 use crate::problem::Problem;
 use crate::problem::foreign::git::GitMessage;
-use crate::sys::files::Need;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::files::Need;
+use crate::sys::disk::fs::Stamp;
 
 /// Hashing with or without the line-ending conversion and filters of git attributes.
 #[derive(Debug, Clone, Copy)]

@@ -10,11 +10,11 @@ use chrono::{DateTime, Utc};
 
 use crate::decide::gate::{LocalUrl, Stopping, Works};
 use crate::health::{GateQuery, GateReport, HealthUrl, HostIdentity, Prober, UrlHistory};
-use crate::sys::clock::Clock;
-use crate::sys::dns::{NameError, NameResolver};
 use crate::sys::exec::Cancel;
-use crate::sys::http::{Head, Http, HttpError, Request, Response};
-use crate::sys::interfaces::OwnAddresses;
+use crate::sys::net::dns::{NameError, NameResolver};
+use crate::sys::net::http::{Head, Http, HttpError, Request, Response};
+use crate::sys::net::interfaces::OwnAddresses;
+use crate::sys::time::clock::Clock;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 

@@ -10,10 +10,10 @@ use crate::notices::deliver::Post;
 use crate::notices::forge::{self, CommitState};
 use crate::notices::host_status::{self, Statuses};
 use crate::state::events::receivers::{PendingStatus, ReceiverState};
+use crate::sys::disk::fs::real;
 use crate::sys::env::hostname;
 use crate::sys::exec::SystemExec;
-use crate::sys::fs::real;
-use crate::sys::http::fake::Log;
+use crate::sys::net::http::fake::Log;
 
 pub const KINDS: [&str; 3] = ["github", "gitea", "gitlab"];
 

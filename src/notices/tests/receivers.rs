@@ -12,7 +12,8 @@ use crate::events::{self, Event};
 use crate::notices::is_behind;
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
-use crate::sys::http::fake::{self, Log};
+use crate::sys::net::http::fake;
+use crate::sys::net::http::fake::Log;
 
 /// A host with one receiver whose status can be changed. Only what it takes is logged.
 struct Paged {

@@ -8,7 +8,7 @@ use crate::control::connection::Connection;
 use crate::control::http::{RequestError, RequestHead, ServerResponse};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::history::ProblemSince;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The host's end of a connection.
 pub type HostStream<'c> = StreamOwned<ServerConnection, &'c mut Connection>;

@@ -18,7 +18,7 @@ use crate::push::pki::encoding::{
 use crate::push::pki::tls::{ENROL_AGAIN, ExpectedHost, Operator};
 use crate::push::pki::trust::{FleetRole, FleetTrust, is_name, name_in};
 use crate::push::protocol::{CertificateUpdate, EnrolRequest};
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// The longest body that a stranger may send. A real one has under 1 KiB.
 const ENROL_BYTES_MAX: u64 = 4096;

@@ -19,12 +19,12 @@ use crate::push::pki::encoding::{
 };
 use crate::push::pki::tls::{ENROL_AGAIN, Operator, pin};
 use crate::push::pki::trust::{CertificateFlaw, FleetRole, FleetTrust, is_name};
-use crate::sys::clock::SystemClock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::trust::Owners;
+use crate::sys::disk::{fs, temp, trust};
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
-use crate::sys::trust::{self, Owners};
-use crate::sys::{fs, temp};
+use crate::sys::time::clock::SystemClock;
 
 /// The file with the key, the certificate, the authority and the revocation list.
 pub const MEMBERSHIP_FILE: &str = "host.pem";

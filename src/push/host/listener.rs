@@ -16,8 +16,8 @@ use crate::control::http;
 use crate::control::server::{self, Limits};
 use crate::problem::{Cause, Problem};
 use crate::push::pki::tls::{self, Operator, ServerKeys};
-use crate::sys::clock::Clock;
-use crate::sys::stoppable_wait::StoppableWait;
+use crate::sys::threads::stoppable_wait::StoppableWait;
+use crate::sys::time::clock::Clock;
 
 /// Handshake and head have to arrive within `timeout`. rustls holds at most 64 KiB of a handshake.
 const LIMITS: Limits = Limits {

@@ -15,8 +15,8 @@ use crate::stacks::source::target::short;
 use crate::state::StoredKey::Known;
 use crate::state::repository::pushed::{PushOrder, PushRun};
 use crate::state::{History, StateDir};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::stop::Stop;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The longest wait for another run of a service, and the number of such waits.
 const BUSY_PATIENCE: Duration = Duration::from_secs(600);

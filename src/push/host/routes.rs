@@ -28,10 +28,10 @@ use crate::state::repository::pushed::{PushOrder, PushRun};
 use crate::state::repository::{commits, pushed};
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::status::UpdateStatus;
-use crate::sys::clock::Clock;
+use crate::sys::disk::spool;
+use crate::sys::disk::temp::TempDir;
 use crate::sys::sha256::{copy_hashing, hex};
-use crate::sys::spool;
-use crate::sys::temp::TempDir;
+use crate::sys::time::clock::Clock;
 
 type Handler = fn(&Arc<PushHost>, &Operator, &mut OpenRequest<'_, '_>) -> Routed;
 

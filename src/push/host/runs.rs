@@ -20,9 +20,9 @@ use crate::reconcile::Report;
 use crate::state::StateDir;
 use crate::state::repository::pushed;
 use crate::state::repository::pushed::{PushOrder, PushRun};
-use crate::sys::clock::{Clock, SystemClock};
-use crate::sys::mutex::locked;
-use crate::sys::stop::Stop;
+use crate::sys::threads::mutex::locked;
+use crate::sys::threads::stop::Stop;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The part of a daemon that takes pushes.
 pub struct PushHost {

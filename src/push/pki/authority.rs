@@ -16,7 +16,7 @@ use rustls::sign::CertifiedKey;
 use super::encoding::{CertificateBytes, FLEET_ID_CHARS, RevocationList, from_pem, pem};
 use super::trust::{FleetRole, since_epoch};
 use crate::problem::{Cause, Problem};
-use crate::sys::crypto;
+use crate::sys::net::crypto;
 use crate::sys::sha256::sha256;
 
 const HOST_LIFE: TimeDelta = TimeDelta::days(90);

@@ -16,10 +16,10 @@ use crate::problem::{Cause, Problem};
 use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, Remedy, RollbackRequest};
 use crate::reconcile::bytes;
 use crate::stacks::source::target::short;
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::disk::temp::TempDir;
+use crate::sys::disk::{spool, trust};
 use crate::sys::sha256::copy_hashing;
-use crate::sys::temp::TempDir;
-use crate::sys::{spool, trust};
+use crate::sys::time::clock::{Clock, SystemClock};
 use crate::text::sanitize::one_line;
 
 /// A host reports the progress of a run at this interval.

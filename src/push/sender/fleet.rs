@@ -19,12 +19,13 @@ use crate::push::pki::encoding::{
     revocations_pem,
 };
 use crate::push::pki::trust::{FleetRole, FleetTrust, build_date, name_in};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::{fs, trust};
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
-use crate::sys::mutex::locked;
-use crate::sys::{self, fs, trust};
+use crate::sys::threads::mutex::locked;
+use crate::sys::time::clock::{Clock, SystemClock};
 use crate::text::suggest::nearest;
 
 /// The certificate of the authority. A folder is a fleet once it has this file.

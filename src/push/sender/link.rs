@@ -20,7 +20,7 @@ use crate::problem::{Cause, Problem};
 use crate::push::pki::encoding::CertificateBytes;
 use crate::push::pki::tls::{self, ENROL_AGAIN, ExpectedHost};
 use crate::push::protocol::DEFAULT_PORT;
-use crate::sys::dns::{BoundedResolver, NameResolver};
+use crate::sys::net::dns::{BoundedResolver, NameResolver};
 
 /// Time for the name, and for each address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use super::upkeep::{FleetMember, RosterGap, for_each_host};
 use crate::decide::plan::Reason;
 use crate::problem::Cause;
 use crate::reconcile::Outcome;
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// An errand for several hosts.
 pub struct Rollout<'a> {

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::upkeep::FleetMember;
 use crate::problem::{Cause, Problem};
 use crate::push::protocol::{HostHealth, UpdateAnswer, UpdateRequest};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 /// An hour for a build, an hour for the trial, and some slack.

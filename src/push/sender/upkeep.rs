@@ -17,8 +17,8 @@ use crate::push::pki::authority::Applicant;
 use crate::push::pki::encoding::{Validity, certificate_pem, public_key};
 use crate::push::pki::trust::{FleetRole, is_name};
 use crate::push::protocol::{CertificateUpdate, HostHealth, Remedy, no_route};
-use crate::sys::http::escape;
-use crate::sys::mutex::locked;
+use crate::sys::net::http::escape;
+use crate::sys::threads::mutex::locked;
 
 /// The time that a host gets for a question about its state, and for a remedy.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(20);

@@ -23,8 +23,8 @@ use crate::stacks::model::{Model, variables};
 use crate::stacks::resolve::spec::{DEADLINE, env_files};
 use crate::stacks::stack::Stack;
 use crate::state::ServiceRecord;
+use crate::sys::disk::fs::{Stamp, read_own, real};
 use crate::sys::exec::Done;
-use crate::sys::fs::{Stamp, read_own, real};
 
 /// Chooses the files from which compose creates the named services: those of the working tree if
 /// they match the plan, else a file with the planned model.
@@ -128,7 +128,7 @@ fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
     let (text, variables) = variables::as_compose_file(model);
     let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
     if !same {
-        crate::sys::fs::replace(&path, text.as_bytes()).map_err(|cause| {
+        crate::sys::disk::fs::replace(&path, text.as_bytes()).map_err(|cause| {
             Problem::setup(
                 Cause::StateWrite,
                 format!("cannot write {}: {cause}", path.display()),

@@ -4,7 +4,8 @@ use super::work::StackWork;
 use crate::decide::plan::{Action, FilesAction};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
-use crate::sys::{container, signal};
+use crate::sys::container;
+use crate::sys::process::signal;
 
 /// Sends the signal of `files_action` to the containers. Verification checks that they survive it.
 ///

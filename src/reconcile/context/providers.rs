@@ -11,7 +11,7 @@ use crate::stacks::resolve::inputs::included::with_included;
 use crate::stacks::resolve::spec::StackSpec;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::providers::{containers_of, made_by};
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 use crate::text::yaml::Yaml;
 
 /// Stands among the resources of a service whose target does not resolve.

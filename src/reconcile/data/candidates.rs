@@ -10,8 +10,8 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::model::data::{Data, is_anonymous, writes, written_by};
 use crate::stacks::stack::Stack;
-use crate::sys::folders;
-use crate::sys::fs::real;
+use crate::sys::disk::folders;
+use crate::sys::disk::fs::real;
 
 /// Paths that hold no data of an application, with all below them. People often mount them without `:ro`.
 const SYSTEM: [&str; 17] = [

@@ -15,9 +15,9 @@ use crate::clients::Clients;
 use crate::problem::{Cause, Problem};
 use crate::state::data::stamp;
 use crate::state::{CopyStage, DataCopy};
+use crate::sys::disk::folders;
 use crate::sys::exec::Job;
 use crate::sys::exec::background::Background;
-use crate::sys::folders;
 use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The time limit of a copy grows with its size, for a disk as slow as a memory card.

@@ -17,10 +17,10 @@ use crate::stacks::model::binds::binds_of;
 use crate::stacks::stack::Stacks;
 use crate::state::record::move_over::{MoveOver, VacantPlace};
 use crate::state::{Record, ServiceRecord};
-use crate::sys::files::Files;
-use crate::sys::folders::has_only;
-use crate::sys::fs::{Stamp, read_bounded, real};
-use crate::sys::host_path::is_gone;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::folders::has_only;
+use crate::sys::disk::fs::{Stamp, read_bounded, real};
+use crate::sys::disk::host_path::is_gone;
 use crate::sys::sha256::sha256;
 
 /// The largest tracked file that is compared with its old place, in memory. A larger one counts as different.

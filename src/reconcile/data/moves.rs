@@ -14,8 +14,8 @@ use crate::stacks::model::mounts::set_source;
 use crate::stacks::model::{Model, inside};
 use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
 use crate::sys::container;
-use crate::sys::files::Files;
-use crate::sys::host_path::is_gone;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::host_path::is_gone;
 
 /// Notes the moves of data that came before the `changes`, whose containers do not exist yet.
 ///

@@ -17,7 +17,7 @@ use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::{provider_of, siblings, socket_mounts};
 use crate::stacks::model::data::{Data, mounted_by, written};
-use crate::sys::ports::inside::listens_on_loopback;
+use crate::sys::net::ports::inside::listens_on_loopback;
 
 /// The containers of the host, as far as a run knows of them.
 pub struct Neighbourhood<'a> {

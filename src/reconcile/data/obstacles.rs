@@ -16,11 +16,11 @@ use crate::reconcile::context::Context;
 use crate::stacks::model::data::Data;
 use crate::stacks::model::mounts::writable;
 use crate::stacks::stack::Stacks;
-use crate::sys::folders;
-use crate::sys::fs::real;
-use crate::sys::path::follow_links;
-use crate::sys::temp::TempDir;
-use crate::sys::trust::temp_dir;
+use crate::sys::disk::folders;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::follow_links;
+use crate::sys::disk::temp::TempDir;
+use crate::sys::disk::trust::temp_dir;
 
 /// The resolution for data that renew cannot copy.
 pub const LEAVE_OUT: &str = "take it out of snapshot";

@@ -18,7 +18,7 @@ use crate::reconcile::observe::listeners::without_var;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::data::written_by;
 use crate::state::StateDir;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The surroundings of one circle.
 pub struct Outside<'a> {

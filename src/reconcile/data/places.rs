@@ -16,8 +16,8 @@ use crate::stacks::model::data::Data;
 use crate::stacks::stack::Stack;
 use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
 use crate::state::DataRecord;
-use crate::sys::fs::{real, text_or_empty};
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::fs::{real, text_or_empty};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::suggest::nearest;
 
 /// The most of a compose file that is searched.

@@ -9,8 +9,8 @@ use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::vacate;
 use crate::state::{CopyStage, DataCopy, Record};
-use crate::sys::files::Files;
-use crate::sys::folders;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::folders;
 
 /// Carries out the restore that a stored record orders, and notes the data as set aside.
 ///

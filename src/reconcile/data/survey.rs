@@ -19,9 +19,10 @@ use crate::stacks::model::data::Data;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::containment::not_allowed;
 use crate::state::{CopyStage, DataRecord};
-use crate::sys::files::Files;
-use crate::sys::folders::{self, Limit};
-use crate::sys::fs::free_bytes;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::folders;
+use crate::sys::disk::folders::Limit;
+use crate::sys::disk::fs::free_bytes;
 use crate::text::size::bytes;
 
 /// The most files of a folder that `snapshot: true` takes. Counting a media library would hold up each plan.

@@ -15,8 +15,8 @@ use crate::decide::data::writers::Contact;
 use crate::decide::needs::Keys;
 use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
 use crate::problem::Problem;
-use crate::sys::ports::inside::listening;
-use crate::sys::ports::{InnerPorts, Protocol, peers};
+use crate::sys::net::ports::inside::listening;
+use crate::sys::net::ports::{InnerPorts, Protocol, peers};
 
 /// The time between two looks of a run that waits.
 const INTERVAL: Duration = Duration::from_secs(5);

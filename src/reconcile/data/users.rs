@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerMount, Engine};
 use crate::problem::Problem;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The containers that mount some data.
 pub struct Users {

@@ -261,7 +261,7 @@ pub fn is_named(text: &str, claim: &Claim) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Claim, is_named};
-    use crate::sys::ports::{Port, Protocol};
+    use crate::sys::net::ports::{Port, Protocol};
 
     #[test]
     fn claims_are_found_in_files_that_do_not_resolve() {

@@ -22,12 +22,12 @@ use crate::secrets::hide;
 use crate::stacks::resolve::Resolver;
 use crate::stacks::stack::builds::Source;
 use crate::state::runs::running_build::BuildNotice;
-use crate::sys::child_record::ChildRecord;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::temp::{TempDir, sweep_dead};
 use crate::sys::exec::ExecError;
 use crate::sys::exec::background::Background;
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
-use crate::sys::temp::{TempDir, sweep_dead};
+use crate::sys::process::child_record::ChildRecord;
 use crate::text::sanitize::uncoloured;
 use crate::wait::{Halt, Resumable, WaitReason};
 

@@ -24,8 +24,8 @@ use crate::stacks::resolve::{Resolver, clean_copy};
 use crate::stacks::stack::builds::Source;
 use crate::stacks::stack::secrets::of_stack;
 use crate::sys::container::Access;
-use crate::sys::files::Files;
-use crate::sys::fs::{real, text_or_empty};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{real, text_or_empty};
 
 /// The private name of each base image that renew has built, by its name in the recipe.
 pub type OwnBases = BTreeMap<String, String>;

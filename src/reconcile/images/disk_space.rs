@@ -68,7 +68,7 @@ pub(super) fn check_room(cx: &Context<'_>, job: &PullJob, size: Expected) -> Res
         return Ok(());
     }
     let Some(root) = clients.info().map(Info::image_folder) else { return Ok(()) };
-    let Ok(free) = crate::sys::fs::free_bytes(&root) else { return Ok(()) };
+    let Ok(free) = crate::sys::disk::fs::free_bytes(&root) else { return Ok(()) };
     let refused = refused_size(free, floor, || size.bytes(), || Sizes::of(cx, job)?.missing());
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
@@ -82,7 +82,7 @@ pub(super) fn check_room(cx: &Context<'_>, job: &PullJob, size: Expected) -> Res
 pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
     let floor = cx.config.disk_floor_bytes;
     let Some(root) = cx.clients.info().map(Info::image_folder) else { return Ok(()) };
-    if !crate::sys::fs::free_bytes(&root).is_ok_and(|free| free < floor) {
+    if !crate::sys::disk::fs::free_bytes(&root).is_ok_and(|free| free < floor) {
         return Ok(());
     }
     let message = format!(
@@ -97,7 +97,7 @@ pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> 
 pub(super) fn spare_bytes(cx: &Context<'_>) -> u64 {
     let floor = cx.config.disk_floor_bytes;
     let info = (floor > 0).then(|| cx.clients.info()).flatten();
-    let free = info.and_then(|info| crate::sys::fs::free_bytes(&info.image_folder()).ok());
+    let free = info.and_then(|info| crate::sys::disk::fs::free_bytes(&info.image_folder()).ok());
     free.map_or(u64::MAX, |free| free.saturating_sub(floor))
 }
 

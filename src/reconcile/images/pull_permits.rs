@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// The most pulls at once. The engine downloads only three layers at a time (dockerd's
 /// `--max-concurrent-downloads`); the others are there so that a few hanging pulls block nobody.

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::docker::engine::Container;
 use crate::state::Record;
-use crate::sys::fs::real;
-use crate::sys::host_path::is_gone;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path::is_gone;
 
 /// The directory that a container belongs to, without links. One that renew healed belongs where
 /// its predecessor did, whatever its label says: healing accepts no move.

@@ -8,7 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use crate::clients::Clients;
 use crate::docker::engine::{Engine, first_event_time};
 use crate::problem::{Cause, Problem, Trouble};
-use crate::sys::http::OpenConnection;
+use crate::sys::net::http::OpenConnection;
 
 /// The time after an engine's start in which containers may fail because it ignores `depends_on`.
 pub const SETTLING: TimeDelta = TimeDelta::minutes(2);

@@ -7,9 +7,9 @@ use crate::docker::engine::{Container, ContainerMount, Inspected, State};
 use crate::problem::Problem;
 use crate::state::Listened;
 use crate::state::containers::conduct::Endpoints;
-use crate::sys::ports::InnerPorts;
-use crate::sys::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
-use crate::sys::ports::peers::socket_paths;
+use crate::sys::net::ports::InnerPorts;
+use crate::sys::net::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
+use crate::sys::net::ports::peers::socket_paths;
 
 /// One look at the ports of a container.
 #[derive(Default)]

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::docker::engine::ContainerMount;
-use crate::sys::files::Files;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::text_or_empty;
 
 /// The limits within which they are read.
 const FILES_MAX: usize = 200;

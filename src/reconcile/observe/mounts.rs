@@ -15,7 +15,7 @@ use crate::problem::Problem;
 use crate::stacks::model::data::is_anonymous;
 use crate::stacks::model::mounts::clean;
 use crate::state::Record;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked
 /// file, a socket or a device. `files` are the mounted paths of the repository at `top`.

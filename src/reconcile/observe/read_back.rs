@@ -20,8 +20,8 @@ use crate::stacks::model::given_files::Supply;
 use crate::stacks::model::mounts::clean;
 use crate::stacks::model::{given_files, opened};
 use crate::stacks::stack::Stack;
-use crate::sys::fs::real;
-use crate::sys::host_path;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path;
 use crate::sys::sha256::sha256;
 
 /// The keys of the configs and secrets that a container is known to have otherwise than a `definition` of a `stack`.

@@ -24,8 +24,8 @@ use crate::stacks::stack;
 use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;
+use crate::sys::disk::fs::real;
 use crate::sys::exec::attached::MemoryFile;
-use crate::sys::fs::real;
 
 /// The stacks of a service, ready for compose.
 pub struct ByHand {

@@ -21,7 +21,7 @@ use crate::state::data::{ChosenCopies, REPLACES};
 use crate::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
 };
-use crate::sys::folders;
+use crate::sys::disk::folders;
 
 /// Like [`super::rollback`], with the snapshot of that release. A service that has gone back already
 /// stays on its release, unless what failed was a revert. Returns the release, with the snapshot.

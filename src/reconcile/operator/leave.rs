@@ -23,8 +23,8 @@ use crate::stacks::resolve::env_file::BYTES_MAX;
 use crate::stacks::resolve::spec::DEADLINE;
 use crate::state::{Pause, Record, STACKS_MAX, ServiceLock, StateDir, known_services, pause};
 use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::{read_own, text_or_empty};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_own, text_or_empty};
 use crate::text::sanitize::{shell_word, short_id};
 
 /// The shell variable with the path of the output of `env_command`, as it is written in a command.

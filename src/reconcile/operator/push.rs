@@ -22,7 +22,7 @@ use crate::stacks::source::target::TargetChoice;
 use crate::state::repository::pushed::PushedCommit;
 use crate::state::repository::{commits, pushed};
 use crate::state::{StateDir, releases};
-use crate::sys::fs::free_bytes;
+use crate::sys::disk::fs::free_bytes;
 
 /// Time that the remote gets before a push goes on without it.
 const REMOTE_TIMEOUT: Duration = Duration::from_secs(15);

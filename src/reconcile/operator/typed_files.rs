@@ -11,9 +11,9 @@ use crate::problem::{Cause, Problem};
 use crate::stacks::resolve::Resolver;
 use crate::stacks::resolve::env_file::BYTES_MAX;
 use crate::state::{Record, STACKS_MAX, StateDir};
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, real};
-use crate::sys::path::is_yaml;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_bounded, real};
+use crate::sys::disk::path::is_yaml;
 
 /// Brings the compose files, env files and sealed files of the working tree into the export, so that a
 /// hotfix counts and a waiting commit does not. Scripts stay as they were committed.

@@ -13,7 +13,7 @@ use crate::stacks::resolve::reuse;
 use crate::stacks::source::target::{TargetChoice, config_path};
 use crate::state::repository::head::{Duty, Head, HeadService, Unnamed};
 use crate::state::runs::compared::headline;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 use crate::sys::sha256::sha256;
 
 /// Returns the head of a pass, and stores it if it is new. Nothing here may keep the runs from their work.

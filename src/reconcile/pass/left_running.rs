@@ -13,7 +13,7 @@ use crate::reconcile::record::opened_files;
 use crate::state::containers::left_running;
 use crate::state::containers::left_running::LeftRunning;
 use crate::state::{Record, ServiceRecord};
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 
 /// Finds the containers of a removed service that are not `declared` by another, and warns if any
 /// of them runs.

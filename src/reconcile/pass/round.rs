@@ -28,7 +28,7 @@ use crate::stacks::source::worktree::Worktree;
 use crate::state::StateDir;
 use crate::state::repository::commits;
 use crate::state::repository::head::Head;
-use crate::sys::mutex::{Turnstile, locked};
+use crate::sys::threads::mutex::{Turnstile, locked};
 use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
 
 /// A service uses a look up to this fraction of its period.

@@ -30,7 +30,7 @@ use crate::stacks::source::{download, fetch, pushed, target};
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::images::silent_registries;
 use crate::state::{Silences, StateDir, known_services};
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs

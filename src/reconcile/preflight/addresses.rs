@@ -10,7 +10,7 @@ use crate::decide::plan::Step;
 use crate::docker::engine::NetworkInspected;
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::addresses::{Address, fixed};
-use crate::sys::http::Cidr;
+use crate::sys::net::http::Cidr;
 
 /// Reports the first fixed address that is not available.
 pub(super) fn check(

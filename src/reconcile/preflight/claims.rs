@@ -11,7 +11,7 @@ use crate::stacks::model::data::{Data, reaches, written_by};
 use crate::stacks::model::ports::wanted;
 use crate::stacks::model::variables::plain;
 use crate::stacks::model::{Model, referred};
-use crate::sys::ports::Port;
+use crate::sys::net::ports::Port;
 
 /// A resource that only one container can have.
 #[derive(Debug, Clone, PartialEq, Eq)]

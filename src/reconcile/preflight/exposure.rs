@@ -17,7 +17,7 @@ use crate::stacks::model::privileges::mounted_paths;
 use crate::stacks::stack::Stack;
 use crate::state::Record;
 use crate::sys::container::Access;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// A directory of renew that a compose service can reach.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerId};
 use crate::problem::Problem;
 use crate::stacks::model::data::{Data, written};
-use crate::sys::ports::Port;
+use crate::sys::net::ports::Port;
 
 /// The most ports that a request to the engine names.
 pub(super) const FILTERED_MAX: usize = 64;

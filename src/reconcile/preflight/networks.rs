@@ -10,7 +10,7 @@ use crate::docker::engine::{AddressPool, NetworkInspected};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::referred;
 use crate::stacks::model::variables::plain;
-use crate::sys::http::Cidr;
+use crate::sys::net::http::Cidr;
 
 /// The label with a network's key in the compose file.
 const NAME: &str = "com.docker.compose.network";

@@ -8,7 +8,7 @@ use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::devices::device_sources;
 use crate::stacks::model::{inside, opened, referred};
-use crate::sys::host_path::may_exist;
+use crate::sys::disk::host_path::may_exist;
 
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {

@@ -11,7 +11,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::ports::wanted;
 use crate::sys;
-use crate::sys::ports::{Holder, Port};
+use crate::sys::net::ports::{Holder, Port};
 
 /// Reports the first port that is not available.
 pub(super) fn check(

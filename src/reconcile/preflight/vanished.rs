@@ -12,8 +12,8 @@ use crate::problem::{Cause, Problem};
 use crate::stacks::model::devices::device_sources;
 use crate::stacks::model::{Model, inside};
 use crate::state::ServiceRecord;
-use crate::sys::fs::real;
-use crate::sys::host_path::is_gone;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path::is_gone;
 
 /// Reports a vanished source that the service had, and that the new containers would mount.
 ///

@@ -9,7 +9,7 @@ use crate::decide::window::{self, Opening, Window};
 use crate::problem::{Cause, Problem};
 use crate::stacks::stack::Stacks;
 use crate::state::Record;
-use crate::sys::zone;
+use crate::sys::time::zone;
 
 /// Allows changes inside a window, and at any time before the first deployment, when a window has
 /// nothing to protect. If the time zone is unknown, defers them and also returns that problem.

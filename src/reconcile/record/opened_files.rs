@@ -8,7 +8,7 @@ use crate::reconcile::context::Context;
 use crate::stacks::model::opened;
 use crate::stacks::stack::Stacks;
 use crate::state::{Record, StateDir, releases};
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 /// Brings the files of a `record` up to date after a run. Returns true if that has changed it.
 pub fn tidy(

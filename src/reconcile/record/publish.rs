@@ -6,7 +6,7 @@ use crate::decide::scheduler::Trigger;
 use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::report::{Outcome, Report};
-use crate::sys::mount_table::is_read_only;
+use crate::sys::disk::mount_table::is_read_only;
 
 /// Publishes an event of the pass that `clients` serve.
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {

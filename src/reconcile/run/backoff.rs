@@ -17,7 +17,7 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::verify::Verdict;
 use crate::state::{Awaited, Delay, DelayKey, Delays, Record};
-use crate::sys::fs::free_bytes;
+use crate::sys::disk::fs::free_bytes;
 use crate::sys::sha256::sha256;
 
 /// The least gain of free space after which a pull that filled the disk is tried again at once.

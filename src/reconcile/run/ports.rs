@@ -14,7 +14,7 @@ use crate::stacks::model::routes::Routes;
 use crate::stacks::stack::declared;
 use crate::state::{Listened, Record, ServiceRecord, releases};
 use crate::sys::container::{self, Namespace};
-use crate::sys::ports::InnerPorts;
+use crate::sys::net::ports::InnerPorts;
 
 /// The facts about the ports of a service.
 pub struct Ports<'a> {

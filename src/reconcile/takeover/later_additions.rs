@@ -16,8 +16,8 @@ use crate::stacks::model::data::{is_anonymous, reaches, written_by};
 use crate::stacks::stack::Stack;
 use crate::state::containers::stopped_orphans;
 use crate::state::{OrderStage, Record};
-use crate::sys::fs::Stamp;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::fs::Stamp;
+use crate::sys::disk::path::is_yaml;
 use crate::text::yaml::Yaml;
 
 /// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under way

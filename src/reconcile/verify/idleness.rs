@@ -18,7 +18,7 @@ use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
 use crate::stacks::model::data::written_by;
-use crate::sys::ports::peers::called;
+use crate::sys::net::ports::peers::called;
 
 /// The time for which a neighbour must be idle.
 const WINDOW: Duration = Duration::from_secs(5);

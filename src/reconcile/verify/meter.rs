@@ -10,8 +10,8 @@ use crate::clients::Clients;
 use crate::decide::verdict::activity::{Work, WorkCounters, is_at_work};
 use crate::docker::engine::{ContainerId, Inspected, usage};
 use crate::problem::Problem;
-use crate::sys::overlap::side_by_side;
-use crate::sys::processes::{ProcessUsage, Usage, tree_usage};
+use crate::sys::process::processes::{ProcessUsage, Usage, tree_usage};
+use crate::sys::threads::overlap::side_by_side;
 
 /// The most processor time that one health check is thought to take. A longer one waits.
 const PROBE_MAX: Duration = Duration::from_secs(1);

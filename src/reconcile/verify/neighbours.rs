@@ -29,7 +29,7 @@ use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::data::written_by;
 use crate::state::StateDir;
 use crate::state::containers::conduct::Checks;
-use crate::sys::ports::inside::listens;
+use crate::sys::net::ports::inside::listens;
 
 /// The place of a changed compose service among the others, and the times of its change.
 #[derive(Debug, Clone)]

@@ -11,8 +11,8 @@ use crate::reconcile::observe::listeners::siblings;
 use crate::stacks::model::routes::Routes;
 use crate::state::Listened;
 use crate::state::containers::conduct::Conduct;
-use crate::sys::ports::InnerPorts;
-use crate::sys::ports::inside::{Socket, listening, sockets};
+use crate::sys::net::ports::InnerPorts;
+use crate::sys::net::ports::inside::{Socket, listening, sockets};
 
 /// The ports that the containers of a compose service owe.
 #[derive(Debug, Clone, Default)]

@@ -11,7 +11,7 @@ use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::{self, provider_of};
 use crate::state::containers::conduct::Endpoints;
-use crate::sys::ports::inside::tcp_ports;
+use crate::sys::net::ports::inside::tcp_ports;
 
 /// A container with the time of its start.
 pub(super) type Start = (ContainerId, DateTime<Utc>);

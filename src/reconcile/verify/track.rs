@@ -18,7 +18,7 @@ use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::crash_loop::exits;
-use crate::sys::processes;
+use crate::sys::process::processes;
 
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::variables::plain;
 use crate::maps::IntoMap;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// The name of the part that is the main context.
 pub const CONTEXT: &str = "context";

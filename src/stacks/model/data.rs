@@ -11,7 +11,7 @@ use super::mounts::host_path;
 use super::variables::plain;
 use crate::decide::plan::MountSource;
 use crate::docker::engine::{Container, ContainerMount};
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The most components, the root included, of a folder that holds everybody's data, such as `/srv`.
 const GENERAL_DEPTH: usize = 2;

@@ -8,8 +8,8 @@ use super::dollars::{escaped, plain};
 use super::sharing::volumes_from;
 use super::{Model, referred};
 use crate::decide::plan::{MountSource, Mounts, Parent};
-use crate::sys::fs::real;
-use crate::sys::path::normal;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::normal;
 
 impl Model<'_> {
     /// Lists the mounts of a service, with bind sources as they are written.

@@ -9,7 +9,7 @@ use super::Model;
 use super::variables::plain;
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
-use crate::sys::temp::is_in_temp_dir;
+use crate::sys::disk::temp::is_in_temp_dir;
 
 /// Refuses a model in which one of the named services uses a path that renew writes and removes.
 ///

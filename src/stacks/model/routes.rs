@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Model;
-use crate::sys::ports::{InnerPorts, Port, Protocol};
+use crate::sys::net::ports::{InnerPorts, Port, Protocol};
 
 /// The ports that a compose service names.
 #[derive(Debug, Clone, Default, PartialEq)]

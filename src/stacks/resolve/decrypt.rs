@@ -13,7 +13,7 @@ use crate::key_text::KeyText;
 use crate::problem::foreign::decrypt::{expects_other_format, sops_ending};
 use crate::problem::{Cause, Problem};
 use crate::secrets;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
 /// SHA-256 of the settings that decide what is decrypted, and how. Empty if nothing is.

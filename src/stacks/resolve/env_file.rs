@@ -13,11 +13,11 @@ use crate::docker::engine::Platform;
 use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem, foreign};
 use crate::secrets;
-use crate::sys::clock::Clock;
 use crate::sys::container::Access;
+use crate::sys::disk::fs::{Stamp, read_bounded};
 use crate::sys::exec::Cancel;
-use crate::sys::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
+use crate::sys::time::clock::Clock;
 use crate::text::dotenv::assignments;
 
 /// The size limit of an env file.

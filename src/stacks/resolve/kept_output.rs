@@ -10,9 +10,9 @@ use crate::clients::process_cache::EnvOutput;
 use crate::config::Service;
 use crate::problem::{Cause, Problem};
 use crate::state::{History, StateDir};
-use crate::sys::mutex::locked;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use crate::sys::sha256::sha256;
+use crate::sys::threads::mutex::locked;
 
 /// Returns the kept output if it still holds, else the result of `ask`.
 pub(super) fn or_ask(

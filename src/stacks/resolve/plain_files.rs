@@ -17,10 +17,10 @@ use crate::git::EntryKind;
 use crate::problem::foreign::decrypt::sops_format;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::Resolved;
-use crate::sys::files::Files;
-use crate::sys::fs::{replace, text_or_empty};
-use crate::sys::path::{is_yaml, normal};
-use crate::sys::temp::TempDir;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{replace, text_or_empty};
+use crate::sys::disk::path::{is_yaml, normal};
+use crate::sys::disk::temp::TempDir;
 
 /// The decrypted files of one stack. The export has the ciphertext again when this is dropped.
 pub struct PlainFiles<'a> {

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use crate::sys::fs::read_bounded;
+use crate::sys::disk::fs::read_bounded;
 
 /// A larger file is assumed to have profiles.
 const BYTES_MAX: u64 = 1 << 20;

@@ -19,7 +19,7 @@ use crate::stacks::model::build::{
 use crate::stacks::model::opened::Delivery;
 use crate::stacks::model::{Model, opened};
 use crate::state::Recipe;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
 /// The recipe of each compose service that is built.

@@ -15,7 +15,7 @@ use crate::problem::Problem;
 use crate::state::cache::footprint;
 use crate::state::cache::footprint::Unchanged;
 use crate::state::{Resolved, StateDir};
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// Returns true if resolving the stack again would give the `cached` result.
 pub fn is_current(

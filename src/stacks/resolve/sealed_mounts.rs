@@ -18,10 +18,10 @@ use crate::problem::{Cause, Problem};
 use crate::stacks::model::opened::{Delivery, FileUse};
 use crate::stacks::model::{Model, opened};
 use crate::state::{Resolved, StateDir};
-use crate::sys::files::Files;
-use crate::sys::fs::{replace, text_or_empty};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{replace, text_or_empty};
+use crate::sys::disk::temp::TempDir;
 use crate::sys::sha256::sha256;
-use crate::sys::temp::TempDir;
 
 /// The sealed files of one resolved stack.
 pub struct SealedMounts<'a> {

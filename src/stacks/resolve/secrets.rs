@@ -12,7 +12,7 @@ use crate::secrets::{self, Secrets};
 use crate::stacks::model::Model;
 use crate::stacks::model::dollars::plain;
 use crate::stacks::model::privileges::all_asked_paths;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 use crate::text::dotenv::assignments;
 use crate::text::yaml::Yaml;
 

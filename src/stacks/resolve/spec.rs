@@ -7,7 +7,7 @@ use crate::config::{Service, VariableFile};
 use crate::docker::compose::Scope;
 use crate::key_text::KeyText;
 use crate::state::Resolved;
-use crate::sys::fs::{Stamp, read_bounded};
+use crate::sys::disk::fs::{Stamp, read_bounded};
 use crate::sys::sha256::sha256;
 
 /// The time limit for resolving, which normally takes tens of milliseconds.

@@ -15,7 +15,7 @@ use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::state::StateDir;
 use crate::state::repository::ceded_files;
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
 /// The top-level keys with which a compose file adds to a stack.

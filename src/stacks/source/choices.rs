@@ -16,8 +16,8 @@ use crate::config::{Config, tree_top};
 use crate::git::{self, EntryKind, Git, Listing, Move, Tracked};
 use crate::problem::{Problem, Trouble};
 use crate::state::StateDir;
-use crate::sys::fs::{Stamp, real};
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::fs::{Stamp, real};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::dotenv;
 
 /// The time limit for listing the index in `validate`.

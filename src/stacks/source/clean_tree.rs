@@ -8,7 +8,7 @@ use crate::git::{Commit, Git, TreePosition};
 use crate::state::StateDir;
 use crate::state::repository::clean_tree::CleanTree;
 use crate::state::repository::{clean_tree, commits, written_files};
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// Returns the position of a working tree that is untouched since [`remember`], or that
 /// `git status` shows as clean and up to date. The tree id comes from the state.

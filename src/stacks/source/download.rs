@@ -11,8 +11,8 @@ use crate::git::{self, DOWNLOAD_MAX, Git};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::repository::failed_download;
-use crate::sys::clock::{Clock, SystemClock};
 use crate::sys::exec::{Exec, SystemExec};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The time for which a pass waits for its download. An ordinary commit arrives well within it.
 const PATIENCE: Duration = Duration::from_secs(5);

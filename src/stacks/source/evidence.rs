@@ -13,8 +13,8 @@ use crate::config::discover::{Evidence, name_of};
 use crate::docker::engine::{Container, Engine};
 use crate::problem::Problem;
 use crate::state::StateDir;
-use crate::sys::fs::real;
-use crate::sys::path::follow_links;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::follow_links;
 
 /// The containers of the host as evidence.
 pub(super) struct EngineEvidence<'a> {

@@ -14,7 +14,7 @@ use crate::git::{self, Commit, FetchOutcome, Git};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
 use crate::state::repository::commits;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 use crate::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
 
 /// The result of [`fetch`].

@@ -17,9 +17,9 @@ use crate::git::{self, EntryKind, Git, Listing};
 use crate::problem::{Problem, Trouble};
 use crate::stacks::model::data::{Data, is_anonymous, written_by};
 use crate::state::{Record, StateDir};
-use crate::sys::fs::real;
-use crate::sys::lock::Lock;
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::fs::real;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::path::{is_yaml, normal};
 
 /// Whether git could tell which folders were renamed.
 #[derive(Clone, Copy, PartialEq)]

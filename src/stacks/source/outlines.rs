@@ -9,7 +9,7 @@ use crate::decide::plan::ServiceKey;
 use crate::git::{EntryKind, Git, Listing, TreeEntry};
 use crate::problem::Problem;
 use crate::state::{Record, ServiceRecord};
-use crate::sys::path::follow_links;
+use crate::sys::disk::path::follow_links;
 use crate::text::yaml::Yaml;
 
 /// A larger compose file is not read.

@@ -18,7 +18,7 @@ use crate::stacks::model::sharing::named_parents;
 use crate::state::containers::left_running;
 use crate::state::repository::{ceded_files, written_files};
 use crate::state::{Record, StateDir, known_services};
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The owners of paths and compose services.
 #[derive(Debug, Clone, Default)]

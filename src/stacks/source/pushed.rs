@@ -6,7 +6,7 @@ use crate::problem::Problem;
 use crate::state::StateDir;
 use crate::state::repository::pushed;
 use crate::state::repository::pushed::PushedCommit;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// The trigger of a pass that an operator's push started. Such a pass does not fetch: the push has
 /// just done that, and has to work while the remote is down.

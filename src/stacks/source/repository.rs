@@ -10,12 +10,12 @@ use crate::clients::Clients;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
 use crate::state::StateDir;
-use crate::sys::child_record::ChildRecord;
-use crate::sys::clock::Clock;
-use crate::sys::doorbell::Doorbell;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::{Lock, LockError};
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::{Lock, LockError};
+use crate::sys::process::child_record::ChildRecord;
+use crate::sys::threads::doorbell::Doorbell;
+use crate::sys::time::clock::Clock;
 use crate::wait::{Halt, LockWait, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
 
 /// Write access to the repository, with locking and repair.

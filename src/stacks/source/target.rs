@@ -20,8 +20,8 @@ use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::repository::commits;
 use crate::state::repository::pushed::{PushedCommit, load as load_push};
-use crate::sys::fs::read_bounded;
-use crate::sys::lock::Lock;
+use crate::sys::disk::fs::read_bounded;
+use crate::sys::disk::lock::Lock;
 
 /// The commit that a pass works towards, and how the tree differs from it.
 #[derive(Clone)]

@@ -13,9 +13,9 @@ use crate::problem::Problem;
 use crate::state::StateDir;
 use crate::state::repository::torn_files;
 use crate::state::repository::torn_files::TornFile;
-use crate::sys::fs::real;
-use crate::sys::lock::Lock;
-use crate::sys::marks::host_booted_at;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::lock::Lock;
+use crate::sys::time::marks::host_booted_at;
 
 /// The look for containers on torn files, under the repository lock.
 pub(super) struct Witness<'a> {

@@ -22,7 +22,7 @@ use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
 use crate::problem::{Cause, Owner, Problem};
 use crate::state::repository::torn_files;
 use crate::state::{Record, StateDir};
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// The files of a service that may move to the target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

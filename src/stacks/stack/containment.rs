@@ -22,8 +22,8 @@ use crate::stacks::model::data::{Data, reaches};
 use crate::stacks::model::privileges::asks;
 use crate::stacks::resolve::inputs::survey::Reached;
 use crate::state::{Record, StateDir};
-use crate::sys::fs::real;
-use crate::sys::path::{follow_links, normal};
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::{follow_links, normal};
 use origin::Origin;
 
 /// Docker's default socket, with symbolic links resolved.

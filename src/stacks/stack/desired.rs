@@ -15,7 +15,7 @@ use crate::decide::plan::{
 };
 use crate::decide::waves::reachable;
 use crate::stacks::model::inside;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
 /// the result can change when the working tree at `top` moves.

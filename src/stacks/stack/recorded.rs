@@ -15,8 +15,8 @@ use crate::stacks::model::values::below;
 use crate::stacks::model::variables::plain;
 use crate::stacks::model::{NOT_DEFINITION, SECTIONS};
 use crate::state::{ProjectRecord, Record, ServiceRecord};
-use crate::sys::fs::real;
-use crate::sys::host_path::is_gone;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path::is_gone;
 
 impl Stacks {
     /// Returns a copy in which waiting compose services have their recorded definitions. The `pinned` ones

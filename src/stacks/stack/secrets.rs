@@ -12,7 +12,7 @@ use crate::stacks::model::{opened, variables};
 use crate::stacks::resolve::secrets::of_env_file;
 use crate::stacks::resolve::spec::StackSpec;
 use crate::state::StateDir;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 
 /// Size limit for an env file or a secret, far above any realistic size.
 const BYTES_MAX: u64 = 1 << 20;

@@ -14,7 +14,7 @@ use crate::stacks::model::variables;
 use crate::stacks::resolve::export::PROGRAM;
 use crate::stacks::resolve::spec::inputs;
 use crate::state::{Record, ServiceRecord};
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 use crate::sys::sha256::sha256;
 
 /// A compose service as this version of renew describes it.

@@ -22,7 +22,7 @@ use crate::stacks::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::stacks::source::open::open;
 use crate::state::StateDir;
 use crate::sys;
-use crate::sys::fs::{real, text_or_empty};
+use crate::sys::disk::fs::{real, text_or_empty};
 
 /// The resolution for a stack that may need its encrypted files to resolve.
 const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::{checksum, file, read_cache};
-use crate::sys::files::Files;
-use crate::sys::lock::Lock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::Lock;
 
 /// Cannot collide with a cached stack, whose name has dots.
 const UNCHANGED: &str = "cache/unchanged";

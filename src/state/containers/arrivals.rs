@@ -11,7 +11,7 @@ use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile, if_found};
 use crate::state::storage::locks::ServiceLock;
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 const FOLDER: &str = "arrivals";
 

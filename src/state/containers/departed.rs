@@ -12,7 +12,7 @@ use crate::state::record::projects::ServiceRecord;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile, if_found, read};
 use crate::state::storage::locks::ServiceLock;
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 const FOLDER: &str = "departed";
 

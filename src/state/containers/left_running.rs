@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 const NAME: &str = "left-running.json";
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile, remove};
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 const FOLDER: &str = "stopped-orphans";
 

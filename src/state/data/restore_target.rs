@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::state::{DataCopy, Record, Release, ServiceRecord};
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// The release that has written the `parts` of a copy if that is among the `earlier`, else the current one.
 ///

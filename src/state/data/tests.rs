@@ -9,7 +9,7 @@ pub(crate) fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataC
         of: String::new(),
         place: place.into(),
         path: path.into(),
-        inode: crate::sys::folders::inode(path),
+        inode: crate::sys::disk::folders::inode(path),
         bytes: 0,
         release: 1,
         after_failure: false,

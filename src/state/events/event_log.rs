@@ -13,11 +13,11 @@ use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file;
-use crate::sys::cancel::Cancel;
-use crate::sys::clock::SystemClock;
-use crate::sys::files::Files;
-use crate::sys::in_place;
-use crate::sys::lock::Lock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::in_place;
+use crate::sys::disk::lock::Lock;
+use crate::sys::threads::cancel::Cancel;
+use crate::sys::time::clock::SystemClock;
 
 const LIVE: &str = "events.jsonl";
 /// The beginning of every line, and so of every file.

@@ -12,9 +12,9 @@ use crate::state::record::faults::KnownFaults;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file;
 use crate::state::storage::file::{FileFormat, StateFile};
-use crate::sys::fs::Stamp;
-use crate::sys::in_place;
-use crate::sys::lock::Lock;
+use crate::sys::disk::fs::Stamp;
+use crate::sys::disk::in_place;
+use crate::sys::disk::lock::Lock;
 
 const NAME: &str = "events-summary.json";
 

@@ -12,7 +12,7 @@ use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile, not_written};
 use crate::state::storage::stored_key::StoredKey;
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 const FOLDER: &str = "receivers";
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::{checksum, file};
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 const NAME: &str = "cache/rationed-digests";
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::projects::ServiceRecord;
 use crate::state::storage::file::is_zero;
-use crate::sys::ports::InnerPorts;
+use crate::sys::net::ports::InnerPorts;
 
 /// One change of one compose service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

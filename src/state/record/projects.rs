@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::decide::plan::{MountSource, ServiceKey};
 use crate::state::storage::file::is_zero;
-use crate::sys::ports::InnerPorts;
+use crate::sys::net::ports::InnerPorts;
 use crate::sys::sha256::sha256;
 
 /// The compose projects of a release, by name.

@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// Cannot collide with a cached stack, whose name has dots.
 const HEAD: &str = "cache/head";

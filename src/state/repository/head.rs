@@ -11,8 +11,8 @@ use crate::problem::Problem;
 use crate::state::runs::compared::Compared;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
-use crate::sys::fs::real;
-use crate::sys::lock::Lock;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::lock::Lock;
 
 /// Cannot collide with the files of a service, whose names have dots.
 const NAME: &str = "cache/newest";

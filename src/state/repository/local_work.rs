@@ -10,7 +10,7 @@ use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;
 use crate::sys;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// Room for some 200,000 packed references.
 const REFS_BYTES_MAX: u64 = 16 << 20;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 const TARGET: &str = "pushed.json";
 const RUNS: &str = "push-runs.json";

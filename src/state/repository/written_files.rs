@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 const NAME: &str = "written-files.json";
 

@@ -6,9 +6,9 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::sys::fs::real;
-use crate::sys::marks::Marks;
+use crate::sys::disk::fs::real;
 use crate::sys::sha256::sha256;
+use crate::sys::time::marks::Marks;
 
 /// The starter of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::StateDir;
 use crate::state::storage::file;
-use crate::sys::child_record::ChildRecord;
+use crate::sys::process::child_record::ChildRecord;
 
 /// A build that has not ended.
 #[derive(Debug, Serialize, Deserialize)]

@@ -12,9 +12,9 @@ use crate::decide::plan::ServiceKey;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file;
 use crate::state::storage::stored_key::StoredKey;
-use crate::sys::child_record::ChildRecord;
-use crate::sys::files::Files;
-use crate::sys::in_place;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::in_place;
+use crate::sys::process::child_record::ChildRecord;
 
 /// The beginning of the name of the file. No service can have it.
 const PREFIX: &str = "change@";

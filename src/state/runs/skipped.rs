@@ -10,8 +10,8 @@ use crate::problem::{Cause, Problem};
 use crate::state::history::ProblemSince;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::locks::ServiceLock;
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, replace};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_bounded, replace};
 
 /// Room for a timestamp and one message.
 const BYTES_MAX: u64 = 4096;

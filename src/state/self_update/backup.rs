@@ -10,7 +10,7 @@ use crate::problem::Problem;
 use crate::state::record::Record;
 use crate::state::storage::dir::STACKS_MAX;
 use crate::state::storage::file;
-use crate::sys::files::Files;
+use crate::sys::disk::files::Files;
 
 /// The condition under which a file is put back.
 #[derive(Clone, Copy, PartialEq, Eq)]

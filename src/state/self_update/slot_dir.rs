@@ -9,14 +9,15 @@ use super::slots::{Installed, SlotName, Slots};
 use crate::problem::{Cause, Problem};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::{checksum, file};
-use crate::sys::clock::SystemClock;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::{Lock, LockError};
+use crate::sys::disk::temp::{TempDir, sweep_dead};
+use crate::sys::disk::trust::Owners;
+use crate::sys::disk::{spool, trust};
+use crate::sys::env;
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::{Lock, LockError};
 use crate::sys::sha256::copy_hashing;
-use crate::sys::temp::{TempDir, sweep_dead};
-use crate::sys::trust::{self, Owners};
-use crate::sys::{env, spool};
+use crate::sys::time::clock::SystemClock;
 
 /// The mode of a binary. Git cannot check out a file with it, so a repository that brings a state
 /// directory along cannot make renew execute anything.

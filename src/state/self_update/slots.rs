@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::state::storage::file::FileFormat;
-use crate::sys::child_record::ChildRecord;
+use crate::sys::process::child_record::ChildRecord;
 
 /// The number of failed starts that end a trial. One failure may be chance.
 pub const TRIES: u32 = 3;

@@ -7,9 +7,10 @@ use std::{fs, io};
 
 use crate::problem::{Cause, Problem};
 use crate::sys;
-use crate::sys::files::Files;
-use crate::sys::fs::real;
-use crate::sys::trust::{self, Distrust, Owners};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::trust;
+use crate::sys::disk::trust::{Distrust, Owners};
 
 /// Number of stacks per service whose cache files are searched, renamed or removed.
 pub const STACKS_MAX: usize = 64;

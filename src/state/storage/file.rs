@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{checksum, read_cache};
 use crate::problem::{Cause, MEND_DISK, Problem};
-use crate::sys::files::Files;
-use crate::sys::fs::{read_own, replace};
-use crate::sys::mount_table::is_read_only;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_own, replace};
+use crate::sys::disk::mount_table::is_read_only;
 
 /// A JSON state file with a `format` field. An empty `impl` gives a type `load` and `save`.
 pub trait StateFile: Default + Serialize + DeserializeOwned {

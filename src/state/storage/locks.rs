@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::dir::StateDir;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::lock::{Lock, LockError};
 use crate::sys::exec::Cancel;
-use crate::sys::files::Files;
-use crate::sys::lock::{Lock, LockError};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The time that a run without work takes on a slow host.
 const IDLE_RUN_MAX: Duration = Duration::from_secs(5);

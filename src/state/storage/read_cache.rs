@@ -7,8 +7,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Mutex;
 
-use crate::sys::fs::{Stamp, read_own};
-use crate::sys::mutex::locked;
+use crate::sys::disk::fs::{Stamp, read_own};
+use crate::sys::threads::mutex::locked;
 
 /// The size at which the cache starts over: the records of a few thousand compose services.
 const BYTES_MAX: usize = 4 << 20;

@@ -12,7 +12,7 @@ use crate::state::OrderStage;
 use crate::state::cache::Resolved;
 use crate::state::record::Record;
 use crate::state::record::succession::Successor;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 /// A record as it was read, with its file and the text of that.
 pub(crate) struct Loaded {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
 use super::{Cancel, Done, ExecError, Job, SystemExec};
-use crate::sys::mutex::locked;
+use crate::sys::threads::mutex::locked;
 
 /// The most output that waits for a reader. Older lines are dropped.
 const UNREAD_BYTES_MAX: usize = 64 << 10;

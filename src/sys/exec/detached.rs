@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::helper::{OURSELVES, close_inherited};
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// The longest wait for the process to read its input.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -10,8 +10,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::sys::files::Files;
-use crate::sys::identity::Identity;
+use crate::sys::disk::files::Files;
+use crate::sys::process::identity::Identity;
 
 /// The first argument, by which renew knows that it is the helper.
 const FLAG: &str = "--helper-as-user";

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::sys::identity::Identity;
+use crate::sys::process::identity::Identity;
 
 /// The default time between TERM and KILL.
 const GRACE: Duration = Duration::from_secs(10);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, test_kill_process_group};
 
 use super::{Cancel, Exec, ExecError, Exit, Job, Output, SystemExec};
-use crate::sys::clock::{Clock, SystemClock, wait_for};
+use crate::sys::time::clock::{Clock, SystemClock, wait_for};
 
 /// Half of the minute that the children sleep: a run that takes less did not wait for them.
 const EARLY: Duration = Duration::from_secs(30);

@@ -10,7 +10,7 @@ use super::{Choice, Chooser, Folder};
 use crate::config::default_files::ENV;
 use crate::config::discover::reasons::{Flaw, Unused};
 use crate::maps::IntoMap;
-use crate::sys::fs::Stamp;
+use crate::sys::disk::fs::Stamp;
 
 impl Chooser<'_> {
     /// Finds a file that the stack runs with, that the host still has, and that a `choice` lacks.

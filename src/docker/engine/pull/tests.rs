@@ -12,9 +12,9 @@ use super::{ImagePull, PullFailure, PullProgress, classify};
 use crate::docker::credentials::RegistryAuth;
 use crate::docker::engine::tests::engine;
 use crate::docker::reference::Reference;
-use crate::sys::clock::wait_for;
 use crate::sys::exec::Cancel;
-use crate::sys::http::fake::{Asked, Log, answer};
+use crate::sys::net::http::fake::{Asked, Log, answer};
+use crate::sys::time::clock::wait_for;
 
 const STALL: Duration = Duration::from_secs(60);
 const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n";

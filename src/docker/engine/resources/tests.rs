@@ -4,7 +4,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::ImageId;
 use crate::docker::engine::tests::{answering, engine};
 use crate::docker::reference::Reference;
-use crate::sys::http::fake::answer;
+use crate::sys::net::http::fake::answer;
 
 #[test]
 fn a_retaining_container_inherits_no_labels_or_volumes() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::id::ContainerId;
-use crate::sys::http::Cidr;
+use crate::sys::net::http::Cidr;
 
 /// A network a container is in.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -23,8 +23,9 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::data::REPLACES;
 use crate::state::{CopyStage, DataCopy, DataRecord, OrderStage, Record, Release, releases};
-use crate::sys::fs::free_bytes;
-use crate::sys::{container, folders};
+use crate::sys::container;
+use crate::sys::disk::folders;
+use crate::sys::disk::fs::free_bytes;
 
 /// Deletes unused copies, and finishes a restore that has begun.
 ///

@@ -20,8 +20,8 @@ use crate::reconcile::run::targets::{difference, networks, stack_files};
 use crate::reconcile::verify::Verdict;
 use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
-use crate::sys::fs::{Stamp, real};
-use crate::sys::path::is_yaml;
+use crate::sys::disk::fs::{Stamp, real};
+use crate::sys::disk::path::is_yaml;
 
 /// A run at its end.
 struct Ending<'a> {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::Stacks;
 use crate::state::Record;
-use crate::sys::fs::real;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::is_yaml;
 
 /// Adds the folders that the service's compose files have left, and notes new ones in the record. The
 /// containers name the old folder until they change.

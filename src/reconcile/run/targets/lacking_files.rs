@@ -12,11 +12,11 @@ use crate::stacks::model::binds::binds_of;
 use crate::stacks::model::inside;
 use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::ServiceRecord;
-use crate::sys::files::Files;
-use crate::sys::folders::has_only;
-use crate::sys::fs::real;
-use crate::sys::host_path::is_gone;
-use crate::sys::path::normal;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::folders::has_only;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path::is_gone;
+use crate::sys::disk::path::normal;
 use crate::text::sanitize::one_line;
 
 /// The most files that a refusal names inside one mounted folder. With more, it names the folder.

@@ -8,7 +8,7 @@ use crate::config::stack_settings::{ID_CHARS, IdList};
 use crate::reconcile::run::scope::RunScope;
 use crate::secrets::hide;
 use crate::stacks::stack::{Stack, Stacks};
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 use crate::text::sanitize::short_id;
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Asks, members, text, texts};
 use crate::config::value::choice::{Thing, Whole};
 use crate::stacks::model::Model;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// Keys that affect only the image.
 const HARMLESS: &[&str] = &[

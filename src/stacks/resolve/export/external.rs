@@ -8,7 +8,7 @@ use super::Export;
 use super::selection::check_size;
 use crate::git::{self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer};
 use crate::problem::Problem;
-use crate::sys::fs::read_bounded;
+use crate::sys::disk::fs::read_bounded;
 
 impl Export {
     /// Refuses a target in which a file that compose reads would be missing, or an LFS pointer.

@@ -9,9 +9,9 @@ use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml_or_env}
 use crate::git::{self, Git, Listing, TreeEntry};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
-use crate::sys::files::Files;
-use crate::sys::fs::read_bounded;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::read_bounded;
+use crate::sys::disk::path::is_yaml;
 
 /// The number of files in memory at a time, each of at most [`FILE_BYTES_MAX`].
 const FILES_AT_ONCE: usize = 16;

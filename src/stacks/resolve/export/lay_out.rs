@@ -11,9 +11,9 @@ use super::{Export, WriteError, is_folder};
 use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::{Cause, Problem};
 use crate::stacks::resolve::spec::StackSpec;
-use crate::sys::beneath::Beneath;
-use crate::sys::files::Files;
-use crate::sys::fs::text_or_empty;
+use crate::sys::disk::beneath::Beneath;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::text_or_empty;
 
 /// A number of files and their total size in bytes.
 type Limit = (usize, u64);

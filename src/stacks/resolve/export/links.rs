@@ -9,10 +9,10 @@ use std::{fs, io};
 
 use crate::git::{Git, Listing};
 use crate::problem::{Cause, Problem};
-use crate::sys::beneath::Beneath;
-use crate::sys::files::Files;
-use crate::sys::fs::PATH_BYTES_MAX;
-use crate::sys::path::LINKS_MAX;
+use crate::sys::disk::beneath::Beneath;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::PATH_BYTES_MAX;
+use crate::sys::disk::path::LINKS_MAX;
 
 /// The end of a path after its links are followed.
 #[derive(Debug, PartialEq, Eq)]

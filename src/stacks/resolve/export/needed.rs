@@ -8,9 +8,9 @@ use super::selection::FILE_BYTES_MAX;
 use super::{Export, WriteError};
 use crate::git::{EntryKind, Git, TreeEntry};
 use crate::problem::Problem;
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, real};
-use crate::sys::path::normal;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_bounded, real};
+use crate::sys::disk::path::normal;
 
 /// Writes and filters those of the `files` in the export that were not known to be inputs.
 /// Returns true if that changed the export, so that they may name further files.

@@ -7,8 +7,8 @@ use std::path::Path;
 use crate::config::{Service, default_files};
 use crate::git::{EntryKind, TreeEntry};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::text_or_empty;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::fs::text_or_empty;
+use crate::sys::disk::path::is_yaml;
 
 /// The characters between names in a compose file, an env file or a script.
 const SEPARATORS: &[char] = &[

@@ -9,8 +9,8 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use crate::sys::files::Files;
-use crate::sys::mutex::locked;
+use crate::sys::disk::files::Files;
+use crate::sys::threads::mutex::locked;
 
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
@@ -128,7 +128,7 @@ mod tests {
     use std::fs;
 
     use super::Surroundings;
-    use crate::sys::fs::real;
+    use crate::sys::disk::fs::real;
 
     #[test]
     fn paths_above_the_repository_lead_where_they_lead_from_it() {
@@ -146,7 +146,7 @@ mod tests {
         fs::create_dir(&copy).unwrap();
         for (path, content) in [("../../../outside/app.env", "A=1"), ("../beside/x", "2")] {
             // Compose normalises paths lexically.
-            let place = crate::sys::path::normal(&copy.join(path));
+            let place = crate::sys::disk::path::normal(&copy.join(path));
             assert_eq!(fs::read_to_string(&place).unwrap(), content, "{}", place.display());
             let on_host = surroundings.to_host(&place.to_string_lossy());
             assert_eq!(fs::read_to_string(on_host).unwrap(), content);

@@ -8,7 +8,7 @@ use super::survey::variables_of;
 use crate::docker::compose::{Scope, TempFile, home};
 use crate::problem::Problem;
 use crate::stacks::resolve::export::surroundings::Surroundings;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// A scope whose variables lead into the export.
 pub(crate) struct Detour {

@@ -13,8 +13,8 @@ use crate::stacks::resolve::export::{Export, Opened};
 use crate::stacks::resolve::spec::StackSpec;
 use crate::stacks::resolve::{Resolver, settings_places};
 use crate::state::record::settings::SettingsPlaces;
-use crate::sys::fs::{Stamp, read_bounded, text_or_empty};
-use crate::sys::path::{is_yaml, normal};
+use crate::sys::disk::fs::{Stamp, read_bounded, text_or_empty};
+use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::dotenv::assignments;
 
 /// The files that a stack names for compose to read, as paths of the host.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use crate::text::yaml::Yaml;
 
 /// No more files of one stack are read.

@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::stacks::model::mounts::seccomp_profile;
 use crate::stacks::model::{Model, inside};
 use crate::stacks::resolve::export::Export;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 
 /// The paths of the commit that the containers of one stack get.
 pub(crate) struct MountedPaths {
@@ -61,8 +61,8 @@ pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::in_tree;
-    use crate::sys::files::Files;
-    use crate::sys::fs::real;
+    use crate::sys::disk::files::Files;
+    use crate::sys::disk::fs::real;
 
     #[test]
     fn links_of_the_host_are_followed_into_the_tree_and_no_further() {

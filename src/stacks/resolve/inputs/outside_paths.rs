@@ -21,7 +21,7 @@ use crate::stacks::resolve::spec::StackSpec;
 use crate::stacks::resolve::unset_uses::has_alternative;
 use crate::state::Resolved;
 use crate::sys::container::Access;
-use crate::sys::fs::{real, text_or_empty};
+use crate::sys::disk::fs::{real, text_or_empty};
 
 /// The most surveys of one stack. Each further one follows a file that the last had to supply.
 const SURVEYS_MAX: usize = 8;

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::stacks::model::Model;
 use crate::stacks::resolve::export::selection::is_yaml_or_env;
-use crate::sys::fs::PATH_BYTES_MAX;
-use crate::sys::path::normal;
+use crate::sys::disk::fs::PATH_BYTES_MAX;
+use crate::sys::disk::path::normal;
 
 /// Keys of compose files whose values are files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];

@@ -17,8 +17,8 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::stacks::model::privileges::paths;
 use crate::stacks::model::variables::plain;
 use crate::stacks::resolve::spec::DEADLINE;
-use crate::sys::fs::{read_bounded, real, text_or_empty};
-use crate::sys::path::normal;
+use crate::sys::disk::fs::{read_bounded, real, text_or_empty};
+use crate::sys::disk::path::normal;
 use crate::text::dotenv::assignments;
 use texts::{decode, documents, escape_dollars};
 

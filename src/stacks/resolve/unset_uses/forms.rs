@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::places::StandIns;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::path::is_yaml;
 use crate::text::yaml::{Scalar, Yaml};
 
 /// The keys below which any text may stand.

@@ -25,8 +25,8 @@ use crate::stacks::source::ceded::{Ceded, has_compose_name};
 use crate::state::repository::written_files::WrittenFiles;
 use crate::state::repository::{ceded_files, written_files};
 use crate::state::{Resolved, ServiceRecord};
-use crate::sys::lock::Lock;
-use crate::sys::path::normal;
+use crate::sys::disk::lock::Lock;
+use crate::sys::disk::path::normal;
 
 /// The files by which git treats others.
 const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];

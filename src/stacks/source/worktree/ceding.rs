@@ -13,7 +13,7 @@ use crate::stacks::source::tree_diff::written::RemovedData;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::repository::ceded_files;
 use crate::state::repository::ceded_files::{CededFile, CededFiles};
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 impl Worktree<'_> {
     /// Takes the files that the target cedes out of the index, and the `written` ones that it removes. They are

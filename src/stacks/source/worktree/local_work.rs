@@ -8,7 +8,7 @@ use crate::git::{self, LocalWork, Move, Moves, SavedWork};
 use crate::stacks::source::path_owners::covers;
 use crate::state::SavedWorkEntry;
 use crate::state::repository::local_work;
-use crate::sys::lock::Lock;
+use crate::sys::disk::lock::Lock;
 
 /// The most edited files that a message names.
 const FILES_NAMED: usize = 10;

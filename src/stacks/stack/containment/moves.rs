@@ -11,8 +11,8 @@ use crate::config::value::privilege::Ask;
 use crate::git::{self, Commit, EntryKind, Git, Move};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::stacks::source::worktree::Worktree;
-use crate::sys::fs::{PATH_BYTES_MAX, real};
-use crate::sys::path::follow_links;
+use crate::sys::disk::fs::{PATH_BYTES_MAX, real};
+use crate::sys::disk::path::follow_links;
 
 /// A path of the host that a container or a volume mounts.
 struct HostMount {

@@ -11,7 +11,7 @@ use super::{Contained, covers};
 use crate::config::value::choice::Thing;
 use crate::config::value::privilege::Ask;
 use crate::stacks::model::Model;
-use crate::sys::fs::real;
+use crate::sys::disk::fs::real;
 
 /// A tree with git's folder, renew's state, data, and a link out of it, beside a folder `media`.
 fn tree(dir: &Path) -> Contained {

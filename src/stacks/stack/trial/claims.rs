@@ -9,7 +9,7 @@ use crate::config::value::ValueError;
 use crate::config::{Diagnostic, HostGlob, Service};
 use crate::problem::Cause;
 use crate::stacks::model::{Model, ports};
-use crate::sys::ports::Port;
+use crate::sys::net::ports::Port;
 
 /// The claims of the stacks so far, by the words for what they claim.
 #[derive(Default)]

@@ -10,11 +10,11 @@ use crate::git::objects::tracked;
 use crate::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
 use crate::problem::{Cause, Problem};
 use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::sys::files::Files;
-use crate::sys::fs::{read_bounded, real};
-use crate::sys::path::is_yaml;
-use crate::sys::temp::TempDir;
-use crate::sys::trust::temp_dir;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::{read_bounded, real};
+use crate::sys::disk::path::is_yaml;
+use crate::sys::disk::temp::TempDir;
+use crate::sys::disk::trust::temp_dir;
 
 /// The copy. It is removed on drop.
 pub(crate) struct CloneCopy<'a> {

@@ -16,7 +16,7 @@ use crate::stacks::model::parse;
 use crate::stacks::resolve::export::selection::check_size;
 use crate::stacks::resolve::inputs::survey::{Authors, Survey};
 use crate::stacks::resolve::spec::DEADLINE;
-use crate::sys::path::normal;
+use crate::sys::disk::path::normal;
 use crate::text::yaml::lines;
 
 /// Compose reads one stack no more often. Each missing env file takes a try.

@@ -8,8 +8,8 @@ use crate::config::{Diagnostic, Extent};
 use crate::problem::foreign::compose::{blames_file, last_word, mentions, names_key};
 use crate::stacks::resolve::env_file::BYTES_MAX;
 use crate::stacks::resolve::secrets::hide_in_error;
-use crate::sys::fs::text_or_empty;
-use crate::sys::path::is_yaml;
+use crate::sys::disk::fs::text_or_empty;
+use crate::sys::disk::path::is_yaml;
 use crate::text::yaml::{Scalar, Yaml};
 
 /// The texts of compose files and env files.

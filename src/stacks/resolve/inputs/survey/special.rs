@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::texts::decode;
 use super::{Authors, NamedFiles, Survey};
 use crate::problem::{Cause, Problem};
-use crate::sys::fs::{check_regular, read_bounded};
+use crate::sys::disk::fs::{check_regular, read_bounded};
 
 /// The size limit of a file that compose reads.
 const BYTES_MAX: u64 = 16 << 20;

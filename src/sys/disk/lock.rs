@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{io, thread};
 
-use crate::sys::cancel::Cancel;
-use crate::sys::clock::Clock;
-use crate::sys::doorbell::Doorbell;
-use crate::sys::files::Files;
-use crate::sys::fs::open_plain;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::fs::open_plain;
+use crate::sys::threads::cancel::Cancel;
+use crate::sys::threads::doorbell::Doorbell;
+use crate::sys::time::clock::Clock;
 
 /// A waiter opens the lock file again after this time, in case somebody has replaced it.
 const REOPEN_INTERVAL: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use ureq::http::uri::{Authority, Scheme};
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::NextTimeout;
 
-use crate::sys::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// A host and port. The scheme supplies the default port.
 type Place = (Option<Scheme>, Option<Authority>);

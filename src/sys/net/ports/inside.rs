@@ -10,7 +10,7 @@ use std::net::Ipv4Addr;
 use std::{fs, io};
 
 use super::{Entry, InnerPorts, Protocol, entries, is_in, processes, sockets_of};
-use crate::sys::identity::Identity;
+use crate::sys::process::identity::Identity;
 
 /// A socket that others can reach.
 pub(crate) struct Socket(Entry);

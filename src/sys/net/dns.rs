@@ -8,8 +8,8 @@ use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-use super::env;
-use super::fs::read_bounded;
+use crate::sys::disk::fs::read_bounded;
+use crate::sys::env;
 
 /// The limit on concurrent look-ups. The system's resolver cannot be interrupted, so each thread
 /// lives until the resolver gives up.

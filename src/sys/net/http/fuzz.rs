@@ -15,7 +15,11 @@ use crate::sys::exec::Cancel;
 pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "http-answer",
-        sources: &["sys/http/client.rs", "sys/http/polled.rs", "sys/http/unix_transport.rs"],
+        sources: &[
+            "sys/net/http/client.rs",
+            "sys/net/http/polled.rs",
+            "sys/net/http/unix_transport.rs",
+        ],
         words: &[
             "HTTP/1.1 200 OK\r\n",
             "HTTP/1.0 204 \r\n",
@@ -31,7 +35,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "address-block",
-        sources: &["sys/http/cidr.rs"],
+        sources: &["sys/net/http/cidr.rs"],
         words: &["0.0.0.0/0", "::/0", "/32", "/128", "::ffff:10.0.0.1", "fe80::1%eth0"],
         pace_us: 5,
         read: block,

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::{fs, io};
 
-use super::container;
 use super::fs::real;
 use super::mount_table::{self, MountEntry};
+use crate::sys::container;
 
 /// Returns true unless a look at the host fails to find a path.
 pub(crate) fn may_exist(path: &Path) -> bool {

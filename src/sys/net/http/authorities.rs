@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::sys::disk::fs::text_or_empty;
 use crate::sys::env;
-use crate::sys::fs::text_or_empty;
 
 /// The system's bundle of certificate authorities on Debian, Alpine and Arch. Wherever a file of
 /// authorities is named, this one stands for all authorities of the system.

@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
-use crate::sys::http::Cidr;
+use crate::sys::net::http::Cidr;
 
 /// The addresses that lead to this host.
 #[derive(Debug, Clone, PartialEq, Eq)]

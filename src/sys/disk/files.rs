@@ -15,7 +15,7 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
 use super::beneath::Beneath;
-use super::identity::Identity;
+use crate::sys::process::identity::Identity;
 
 /// The files of this host as one user may read and change them. Every method fails with the error
 /// of its system call, or because that user's identity cannot be taken on.
@@ -59,7 +59,7 @@ impl Files {
         Files(owner)
     }
 
-    pub(super) fn work<T: Send>(
+    pub(in crate::sys) fn work<T: Send>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send,
     ) -> io::Result<T> {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::fs::text_or_empty;
+use crate::sys::disk::fs::text_or_empty;
 
 /// Larger files are programs, not scripts.
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use chrono::TimeDelta;
 use rustix::fs::{Mode, OFlags};
 
-use super::clock::{Clock, SystemClock};
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Precedes the process id in every temporary name. Service names, and so the names of permanent
 /// files, cannot contain it.

@@ -244,7 +244,7 @@ mod tls {
         own: Option<[&[u8]; 2]>,
     ) -> Result<ConfigBuilder<AgentScope>, HttpError> {
         let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(crate::sys::crypto::provider().into())
+            .unversioned_rustls_crypto_provider(crate::sys::net::crypto::provider().into())
             .client_cert(own.map(client_cert).transpose()?);
         let tls = match trust {
             TlsTrust::Public => tls.root_certs(RootCerts::WebPki),
@@ -265,12 +265,14 @@ mod tls {
         };
         // ureq panics at the first request if rustls refuses the pair.
         let ders = chain.iter().map(|certificate| certificate.der().to_vec().into()).collect();
-        CertifiedKey::from_der(ders, der, &crate::sys::crypto::provider()).map_err(|cause| {
-            let cause = crate::sys::http::error::describe_tls(&cause);
-            HttpError::Tls(format!(
-                "the client certificate is bad or does not fit its key: {cause}"
-            ))
-        })?;
+        CertifiedKey::from_der(ders, der, &crate::sys::net::crypto::provider()).map_err(
+            |cause| {
+                let cause = crate::sys::net::http::error::describe_tls(&cause);
+                HttpError::Tls(format!(
+                    "the client certificate is bad or does not fit its key: {cause}"
+                ))
+            },
+        )?;
         Ok(ClientCert::new_with_certs(&chain, key))
     }
 

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use super::exec::Cancel;
 use super::mutex::locked;
+use crate::sys::exec::Cancel;
 
 /// Work that can be asked to stop. It may consist of several pieces that take turns.
 #[derive(Debug, Clone, Default)]

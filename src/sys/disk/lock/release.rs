@@ -8,8 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Mutex;
 use std::{io, thread};
 
-use crate::sys::doorbell::{Doorbell, Waiters};
-use crate::sys::mutex::locked;
+use crate::sys::threads::doorbell::{Doorbell, Waiters};
+use crate::sys::threads::mutex::locked;
 
 /// The waiters by device and inode of the lock file. Each entry has its helper.
 static WAITERS: Mutex<BTreeMap<(u64, u64), Waiters>> = Mutex::new(BTreeMap::new());

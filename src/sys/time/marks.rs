@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use rustix::fs::{AtFlags, CWD, Mode, Timespec, Timestamps, utimensat};
 
-use super::env::effective_uid;
-use super::files::Files;
+use crate::sys::disk::files::Files;
+use crate::sys::env::effective_uid;
 
 /// The one file system in memory that every user may write (`shm_overview(7)`).
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -98,13 +98,14 @@ impl Marks {
 
 /// Time of the boot of this host, or of the start of renew's container. No mark was set before it.
 pub fn booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
-    let started = super::container::own().and_then(|own| own.started_at);
+    let started = crate::sys::container::own().and_then(|own| own.started_at);
     started.unwrap_or_else(|| host_booted_at(now))
 }
 
 /// Time of the boot of this host, by today's clock.
 pub(crate) fn host_booted_at(now: DateTime<Utc>) -> DateTime<Utc> {
-    let uptime = super::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
+    let uptime =
+        crate::sys::env::uptime().and_then(|uptime| chrono::TimeDelta::from_std(uptime).ok());
     uptime.and_then(|uptime| now.checked_sub_signed(uptime)).unwrap_or(now)
 }
 

@@ -23,7 +23,7 @@ impl MountEntry {
 }
 
 /// The place of a disk that the `host` has mounted over `path`, while `ours` still show what lies under it.
-pub(super) fn disk_over<'h>(
+pub(in crate::sys) fn disk_over<'h>(
     path: &Path,
     ours: &[MountEntry],
     host: &'h [MountEntry],
@@ -68,7 +68,7 @@ fn read(table: &str) -> Vec<MountEntry> {
     entries(&String::from_utf8_lossy(&std::fs::read(table).unwrap_or_default()))
 }
 
-pub(super) fn entries(table: &str) -> Vec<MountEntry> {
+pub(in crate::sys) fn entries(table: &str) -> Vec<MountEntry> {
     let entry = |line: &str| {
         // A blank is written in octal.
         let mut fields = line.split(' ').skip(2).map(|field| field.replace("\\040", " "));

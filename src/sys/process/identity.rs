@@ -23,7 +23,7 @@ impl Identity {
     /// The identity of a file's owner. A user without an account gets the file's group, but never
     /// root's.
     pub fn of_owner(meta: &std::fs::Metadata) -> Identity {
-        let gid = match (super::env::account(meta.uid()), meta.gid()) {
+        let gid = match (crate::sys::env::account(meta.uid()), meta.gid()) {
             (Some(account), _) => account.gid,
             (None, 0) => Identity::NOBODY.gid,
             (None, gid) => gid,
@@ -37,7 +37,7 @@ impl Identity {
     /// Linux keeps credentials for each thread (credentials(7)). Only the effective ids change:
     /// with root as its real and saved user, the thread cannot be signalled or traced by the other
     /// (kill(2), ptrace(2)).
-    pub(super) fn work<T: Send>(
+    pub(in crate::sys) fn work<T: Send>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send,
     ) -> io::Result<T> {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, getpgid, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 
-use crate::sys::clock::Clock;
+use crate::sys::time::clock::Clock;
 
 /// A child process that was started with its own process group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ impl ChildRecord {
     pub fn age(&self) -> Duration {
         let ticks = self.start_ticks.filter(|_| self.boot == boot_id()).unwrap_or_default();
         let start = Duration::from_secs(ticks.div_ceil(TICKS_PER_SECOND));
-        super::env::uptime().unwrap_or_default().saturating_sub(start)
+        crate::sys::env::uptime().unwrap_or_default().saturating_sub(start)
     }
 
     /// Writes an empty record before a child starts. Records are not synced: they mostly have to
@@ -166,8 +166,8 @@ mod tests {
     use std::time::Duration;
 
     use super::{ChildRecord, MARK};
-    use crate::sys::clock::SystemClock;
     use crate::sys::exec::{Exec, ExecError, Exit, Job, SystemExec};
+    use crate::sys::time::clock::SystemClock;
 
     fn sh(script: &str, record: PathBuf) -> Job {
         let job = Job::new("/bin/sh", Duration::from_secs(20)).args(["-c", script]);
@@ -205,7 +205,7 @@ mod tests {
                 let script = format!("echo >'{}'; sleep 20 & wait", ready.display());
                 let job = sh(&script, record.clone());
                 scope.spawn(move || tell.send(SystemExec::default().run(&job).unwrap().exit));
-                crate::sys::clock::wait_for("the child", || ready.exists().then_some(()));
+                crate::sys::time::clock::wait_for("the child", || ready.exists().then_some(()));
                 if !written {
                     // As when its maker dies before it knows which process it made.
                     ChildRecord::announce(&record);

@@ -15,10 +15,11 @@ use rustix::fs::{
 };
 use rustix::process::{getegid, geteuid};
 
-use super::exec::Job;
 use super::files::Files;
 use super::temp::TempDir;
-use super::{container, env, flush, mount_table};
+use super::{flush, mount_table};
+use crate::sys::exec::Job;
+use crate::sys::{container, env};
 
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;

@@ -12,8 +12,8 @@ use rustix::fs::{Mode, OFlags};
 
 use super::files::Files;
 use super::fs::PID_MARK;
-use super::identity::Identity;
 use super::trust::{self, Owners, ReadError};
+use crate::sys::process::identity::Identity;
 
 /// A private directory that is removed with its content when dropped.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ pub fn sweep_shared() {
             && let Ok(meta) = path.symlink_metadata()
         {
             let owner =
-                (meta.uid() != super::env::effective_uid()).then(|| Identity::of_owner(&meta));
+                (meta.uid() != crate::sys::env::effective_uid()).then(|| Identity::of_owner(&meta));
             let files = Files::of(owner);
             if !is_locked(files, &path) {
                 let _ = files.remove_all(&path);
@@ -158,7 +158,7 @@ mod tests {
     use std::fs;
 
     use super::{Files, TempDir, creator_pid, sweep_dead};
-    use crate::sys::fs::replace;
+    use crate::sys::disk::fs::replace;
 
     #[test]
     fn temporary_names_tell_their_maker() {

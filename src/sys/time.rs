@@ -1,0 +1,5 @@
+//! Clocks and the time zone.
+
+pub mod clock;
+pub mod marks;
+pub mod zone;
