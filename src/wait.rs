@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::clients::freshness::Freshness;
-pub use crate::decide::scheduler::{WaitReason, Wakeup};
+pub use crate::decide::timing::scheduler::{WaitReason, Wakeup};
 use crate::problem::Problem;
 use crate::sys::exec::Cancel;
 use crate::sys::time::clock::Clock;

@@ -3,10 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::audit::Actor;
-use super::command::{Args, Command, JSON, Operands, Task, Usage};
-use super::signals::Signals;
-use super::{load, verb, way_on};
+use super::common::audit::Actor;
+use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
+use super::common::signals::Signals;
+use super::common::{load, verb, way_on};
 use crate::config::ConfigFile;
 use crate::decide::plan::{Danger, DangerKind};
 use crate::decide::way_on::WayOn;

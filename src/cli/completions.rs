@@ -1,8 +1,8 @@
 //! `renew completions`: prints a completion script, made from the table of commands. The fixed part
 //! of each script is in `completions/`.
 
-use super::command::{Args, Command, Flag, GLOBAL_OPTIONS, Operands, SERVICE, Task, Usage};
-use super::{help, output};
+use super::common::command::{Args, Command, Flag, GLOBAL_OPTIONS, Operands, SERVICE, Task, Usage};
+use super::printing::{help, output};
 use crate::config::ConfigFile;
 
 /// The `completions` command.

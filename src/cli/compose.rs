@@ -2,9 +2,10 @@
 
 use std::ffi::OsString;
 
-use super::clients::clients;
-use super::command::{Args, Command, Flag, Operands, Task, Usage};
-use super::{load, output};
+use super::common::clients::clients;
+use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
+use super::common::load;
+use super::printing::output;
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
@@ -171,7 +172,7 @@ fn refuse_fetching(name: &str, record: &Record, arguments: &[OsString]) -> Resul
 fn narrowed(service: &Service, path: Option<String>) -> Result<Service, Problem> {
     let mut service = service.clone();
     let Some(text) = path else { return Ok(service) };
-    let path = sys::path::normal(text.as_ref());
+    let path = sys::disk::path::normal(text.as_ref());
     let stacks = &mut service.stacks;
     stacks.retain(|files| files.iter().any(|file| *file == path || file.parent() == Some(&path)));
     if stacks.is_empty() {

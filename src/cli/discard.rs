@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use super::clients::clients;
-use super::command::{Args, Command, JSON, Operands, Task, Usage};
-use super::load::{self, UsableConfig};
+use super::common::clients::clients;
+use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
+use super::common::load::UsableConfig;
+use super::common::{audit, load, verb};
 use super::pause::change_pauses;
 use super::restore::COPY;
-use super::{audit, verb};
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{self, bytes};

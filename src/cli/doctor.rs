@@ -4,15 +4,17 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::clients::{clients, default_clients};
-use super::command::{Args, Command, JSON, Operands, Task, Usage, VERBOSE};
-use super::diagnostics::HOW_TO_SILENCE;
-use super::group::{Detail, Item, by_cause};
-use super::screen::{Screen, Tone};
-use super::signals::Signals;
-use super::{load, output};
+use super::common::clients::{clients, default_clients};
+use super::common::command::{Args, Command, JSON, Operands, Task, Usage, VERBOSE};
+use super::common::load;
+use super::common::signals::Signals;
+use super::printing::diagnostics::HOW_TO_SILENCE;
+use super::printing::group::{Detail, Item, by_cause};
+use super::printing::output;
+use super::printing::screen::{Screen, Tone};
+use crate::config::checks::risks;
 use crate::config::value::warning;
-use crate::config::{ConfigFile, SYSTEM_FILE, risks};
+use crate::config::{ConfigFile, SYSTEM_FILE};
 use crate::doctor::{self, Finding, Severity};
 use crate::reconcile;
 use crate::sys::time::clock::SystemClock;

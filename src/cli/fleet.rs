@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::output;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::printing::output;
+use super::printing::untrusted_text::one_line;
 use super::push::results::fail;
-use super::untrusted_text::one_line;
 use crate::problem::Problem;
 use crate::push::invitation::InvitationCode;
 use crate::push::pki::trust::is_name;

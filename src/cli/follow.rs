@@ -1,8 +1,8 @@
 //! `renew follow`: ends the hold of a service, then syncs it.
 
-use super::audit;
-use super::command::{Args, Command, JSON, Operands, Task, Usage};
-use super::verb::{Direction, record_and_sync};
+use super::common::audit;
+use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
+use super::common::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::reconcile;
 use crate::state::{OrderStage, StateDir};

@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::command::{Command, JSON, Operands, SERVICE, Task};
-use super::output::{self, EXIT_SETUP};
-use super::screen::Screen;
-use super::table::Table;
-use super::untrusted_text::one_line;
-use super::{last_output, load, releases};
+use super::common::command::{Command, JSON, Operands, SERVICE, Task};
+use super::common::load;
+use super::printing::output::EXIT_SETUP;
+use super::printing::screen::Screen;
+use super::printing::table::Table;
+use super::printing::untrusted_text::one_line;
+use super::printing::{last_output, output, releases};
 use crate::config::value::name::ServiceName;
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::clients::default_clients;
-use super::command::{Args, Command, Flag, Operands, Task, Usage};
-use super::output;
-use super::screen::Screen;
-use super::signals::Signals;
+use super::common::clients::default_clients;
+use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
+use super::common::signals::Signals;
+use super::printing::output;
+use super::printing::screen::Screen;
 use crate::clients::Clients;
 use crate::config::ConfigFile;
 use crate::git::redact;

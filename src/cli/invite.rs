@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use chrono::TimeDelta;
 
-use super::command::{Args, Command, Flag, Operands, Task, Usage};
-use super::{audit, load, output};
+use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
+use super::common::{audit, load};
+use super::printing::output;
 use crate::config::value::duration;
 use crate::config::{Config, ConfigFile};
 use crate::problem::{Cause, Problem};

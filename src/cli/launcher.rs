@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use lexopt::{Arg, Parser};
 
-use super::command::Command;
+use super::common::command::Command;
 use crate::config::{ConfigFile, last_good};
 use crate::problem::Problem;
 use crate::state::self_update::slot_dir::SlotDir;

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::clients::clients;
-use super::command::{Args, Command, Operands, Task, Usage};
-use super::screen::Screen;
-use super::signals::Signals;
-use super::{audit, load, output};
+use super::common::clients::clients;
+use super::common::command::{Args, Command, Operands, Task, Usage};
+use super::common::signals::Signals;
+use super::common::{audit, load};
+use super::printing::output;
+use super::printing::screen::Screen;
 use crate::config::{Config, ConfigFile};
 use crate::doctor::{self, Host};
 use crate::events::{self, Event};

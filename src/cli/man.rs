@@ -1,8 +1,8 @@
 //! `renew man`: prints the man page (man(7)), made from the table of commands.
 
-use super::command::{Command, GLOBAL_OPTIONS, Operands, Task};
-use super::help::{self, ENVIRONMENT, FIRST_STEPS, OPTIONS_MARK, PURPOSE, SYNOPSIS};
-use super::output;
+use super::common::command::{Command, GLOBAL_OPTIONS, Operands, Task};
+use super::printing::help::{ENVIRONMENT, FIRST_STEPS, OPTIONS_MARK, PURPOSE, SYNOPSIS};
+use super::printing::{help, output};
 
 /// The `man` command.
 pub(super) const COMMAND: Command = Command {

@@ -1,7 +1,9 @@
 //! `renew metrics`: the status in the text format of Prometheus. Writes no file.
 
-use super::command::{Command, Operands, Task};
-use super::{load, output, status};
+use super::common::command::{Command, Operands, Task};
+use super::common::load;
+use super::printing::output;
+use super::status;
 use crate::config::ConfigFile;
 use crate::status::metrics;
 

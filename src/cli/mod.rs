@@ -3,74 +3,52 @@
 
 mod accept;
 mod approve;
-mod args;
-mod audit;
-mod clients;
-mod command;
+mod common;
 mod completions;
 mod compose;
-mod diagnostics;
 mod discard;
 mod doctor;
 mod fleet;
 mod follow;
-mod group;
 mod health;
-mod help;
 mod history;
 mod init;
 mod invite;
-mod last_output;
 mod launcher;
 mod leave;
-mod live_line;
-mod load;
-mod logging;
 mod man;
 mod metrics;
-mod notices;
-mod output;
 mod pause;
 mod plan;
-mod progress;
+mod printing;
 mod push;
-mod pushed_sync;
-mod quiet;
-mod releases;
 mod reload;
-mod render;
 mod restore;
 mod resume;
 mod retry;
 mod rollback;
 mod run;
-mod screen;
 mod self_update;
-mod signals;
-mod splay;
-mod starter;
 mod status;
 mod sync;
-mod table;
 mod test_notice;
 mod unlock;
-mod untrusted_text;
 pub mod validate;
-mod verb;
 mod wait;
-mod way_on;
 mod why;
 
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
-use args::{CommandLine, Invocation};
-use command::{Command, Usage};
-use logging::FinalTable;
-use output::{EXIT_USAGE, exit_after};
+use common::args::{CommandLine, Invocation};
+use common::command::{Command, Usage};
+use printing::logging::FinalTable;
+use printing::output::{EXIT_USAGE, exit_after};
 
 use crate::config::{ConfigFile, hints};
 use crate::sys;
+use common::{args, clients, notices};
+use printing::{help, logging, output};
 
 /// All commands. The first one is the default. `renew --help` keeps their order within each task.
 const COMMANDS: &[Command] = &[

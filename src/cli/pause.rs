@@ -6,10 +6,12 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::audit::Actor;
-use super::command::{ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Task, Usage};
-use super::load::{self, UsableConfig};
-use super::verb;
+use super::common::audit::Actor;
+use super::common::command::{
+    ALL, Args, Command, Flag, JSON, Operands, ServiceChoice, Task, Usage,
+};
+use super::common::load::UsableConfig;
+use super::common::{load, verb};
 use crate::config::ConfigFile;
 use crate::config::value::duration;
 use crate::events::PAUSE;

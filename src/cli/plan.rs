@@ -1,7 +1,7 @@
 //! `renew plan`: a dry run of `renew sync`. Changes nothing.
 
-use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
-use super::signals::Signals;
+use super::common::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
+use super::common::signals::Signals;
 use super::sync::{self, SyncArgs};
 
 /// The `plan` command.

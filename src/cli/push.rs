@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::command::{ALL, Args, Command, JSON, Operands, Task, Usage};
+use super::common::command::{ALL, Args, Command, JSON, Operands, Task, Usage};
+use super::common::signals::Signals;
+use super::history;
 use super::pause::{FOR, REASON};
-use super::signals::Signals;
+use super::printing::output;
+use super::printing::untrusted_text::one_line;
 use super::unlock::HOLDER;
-use super::untrusted_text::one_line;
-use super::{history, output};
 use crate::config::value::duration;
 use crate::git::push::outgoing::LocalRepository;
 use crate::problem::{Cause, Problem};

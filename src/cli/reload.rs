@@ -1,7 +1,8 @@
 //! `renew reload`: has the daemon load its configuration now. Starts no daemon.
 
-use super::command::{Command, Operands, Task};
-use super::{load, output};
+use super::common::command::{Command, Operands, Task};
+use super::common::load;
+use super::printing::output;
 use crate::config::ConfigFile;
 use crate::control;
 use crate::problem::Problem;

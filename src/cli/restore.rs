@@ -1,9 +1,9 @@
 //! `renew restore`: orders a copy of data back into use, then syncs the service.
 
-use super::audit;
-use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::verb::{Direction, record_and_sync};
+use super::common::audit;
+use super::common::clients::clients;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::reconcile;

@@ -3,11 +3,11 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::audit::Actor;
-use super::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
-use super::load::{self, UsableConfig};
+use super::common::audit::Actor;
+use super::common::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
+use super::common::load::UsableConfig;
+use super::common::{load, verb, way_on};
 use super::pause::change_pauses;
-use super::{verb, way_on};
 use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::problem::Problem;

@@ -1,9 +1,9 @@
 //! `renew retry`: lifts the quarantine and the hold of a service, then syncs it.
 
-use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::audit::Actor;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::verb::{Direction, record_and_sync};
 use super::self_update;
-use super::verb::{Direction, record_and_sync};
 use crate::config::{Config, ConfigFile};
 use crate::problem::Problem;
 use crate::reconcile;

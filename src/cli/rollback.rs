@@ -1,10 +1,10 @@
 //! `renew rollback`: puts a hold on an earlier release, then syncs the service to that release.
 
-use super::audit;
-use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::untrusted_text::one_line;
-use super::verb::{Direction, record_and_sync};
+use super::common::audit;
+use super::common::clients::clients;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::verb::{Direction, record_and_sync};
+use super::printing::untrusted_text::one_line;
 use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
 use crate::reconcile;

@@ -5,11 +5,12 @@ use std::time::Duration;
 use semver::Version;
 use serde_json::json;
 
-use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::output::{self, EXIT_SETUP};
-use super::signals::Signals;
-use super::{audit, load, logging};
+use super::common::audit::Actor;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::signals::Signals;
+use super::common::{audit, load};
+use super::printing::output::EXIT_SETUP;
+use super::printing::{logging, output};
 use crate::config::{Config, ConfigFile, last_good};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::{Outcome, Report};

@@ -4,14 +4,16 @@ use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::clients::clients;
-use super::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
-use super::group::Detail;
-use super::load::{self, UsableConfig, problems_of};
-use super::output::{EXIT_SETUP, exit_after, print_json, print_text};
-use super::quiet::{Audience, SyncOutput, choose_output, has_news};
-use super::signals::Signals;
-use super::{diagnostics, logging, notices, progress, render, self_update, splay, starter};
+use super::common::clients::clients;
+use super::common::command::{Args, Command, Flag, JSON, Operands, SERVICE, Task, VERBOSE};
+use super::common::load::{UsableConfig, problems_of};
+use super::common::signals::Signals;
+use super::common::{load, notices, splay, starter};
+use super::printing::group::Detail;
+use super::printing::output::{EXIT_SETUP, exit_after, print_json, print_text};
+use super::printing::quiet::{Audience, SyncOutput, choose_output, has_news};
+use super::printing::{diagnostics, logging, progress, render};
+use super::self_update;
 use crate::clients::{Clients, Urgency};
 use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
 use crate::decide::plan::Step;
@@ -196,7 +198,7 @@ fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
         signals.sleep(delay);
         first = load()?;
     }
-    sys::temp::sweep_shared();
+    sys::disk::temp::sweep_shared();
     let clock = SystemClock::default();
     let mut clients = clients(&clock, &first.config, signals.stop.clone());
     clients.trigger = args.trigger.unwrap_or(clients.trigger);

@@ -2,11 +2,13 @@
 
 use serde::Serialize;
 
-use super::command::{Args, Command, JSON, Operands, Task, Usage};
-use super::load::{self, UsableConfig};
-use super::output::{self, EXIT_SETUP};
-use super::screen::Screen;
-use super::signals::Signals;
+use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
+use super::common::load;
+use super::common::load::UsableConfig;
+use super::common::signals::Signals;
+use super::printing::output;
+use super::printing::output::EXIT_SETUP;
+use super::printing::screen::Screen;
 use crate::config::{ConfigFile, NotifyTarget};
 use crate::notices::{Trial, test_receivers};
 use crate::problem::{Cause, Problem};

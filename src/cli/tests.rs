@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::args::{CommandLine, Invocation, parse};
-use super::command::{Args, ServiceChoice, Usage};
+use super::common::args::{CommandLine, Invocation, parse};
+use super::common::command::{Args, ServiceChoice, Usage};
 use super::pause::PauseArgs;
+use super::printing::help;
 use super::sync::SyncArgs;
-use super::{COMMANDS, help, plan};
+use super::{COMMANDS, plan};
 
 fn line(text: &str) -> Usage<CommandLine> {
     parse(COMMANDS, text.split_whitespace().map(Into::into))
@@ -161,7 +162,8 @@ fn the_launcher_reads_every_option_as_the_parser_does() {
                 let mut words = vec![command.name, flag.name];
                 words.extend(flag.value.map(|_| value));
                 words.push("-c=/x.json");
-                let parsed = super::args::parse(COMMANDS, words.iter().map(Into::into)).unwrap();
+                let parsed =
+                    super::common::args::parse(COMMANDS, words.iter().map(Into::into)).unwrap();
                 let (file, kind) =
                     super::launcher::scan(COMMANDS, lexopt::Parser::from_args(&words)).unwrap();
                 assert_eq!(Some(file.path), parsed.config, "{words:?}");

@@ -3,11 +3,11 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::audit::Actor;
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::load::UsableConfig;
+use super::common::audit::Actor;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::load::UsableConfig;
+use super::common::verb;
 use super::pause::change_pauses;
-use super::verb;
 use crate::config::{ConfigFile, SELF_LEASE};
 use crate::lease::Slot;
 use crate::problem::Problem;

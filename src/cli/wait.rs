@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::live_line::LiveLine;
-use super::output::{self, EXIT_SETUP};
-use super::screen::Screen;
-use super::signals::Signals;
+use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
+use super::common::load;
+use super::common::signals::Signals;
+use super::printing::live_line::LiveLine;
+use super::printing::output::EXIT_SETUP;
+use super::printing::screen::Screen;
+use super::printing::{output, progress};
 use super::status::{answers, engine};
 use super::sync::{EXIT_ENGINE, EXIT_REFUSED};
-use super::{load, progress};
 use crate::answers::CommitAnswer;
 use crate::config::ConfigFile;
 use crate::config::value::duration;

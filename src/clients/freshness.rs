@@ -9,7 +9,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_look::{EngineLook, LatestEngineLook};
-use crate::decide::scheduler::Request;
+use crate::decide::timing::scheduler::Request;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::time::clock::Clock;
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::Config;
-use crate::decide::scheduler::Trigger;
+use crate::decide::timing::scheduler::Trigger;
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Clients, LookupFailure, LookupFailureKind};
-use crate::decide::scheduler::Trigger;
+use crate::decide::timing::scheduler::Trigger;
 use crate::docker::credentials::{Credentials, Keychain, RegistryAuth};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{Info, PullError, PullFailure};
@@ -308,7 +308,9 @@ fn certs_dir(info: Option<&Info>) -> PathBuf {
         return PathBuf::from(CERTS_DIR);
     }
     let named = sys::env::var("XDG_CONFIG_HOME").filter(|dir| !dir.is_empty());
-    named.map_or_else(|| sys::trust::home().join(".config"), PathBuf::from).join("docker/certs.d")
+    named
+        .map_or_else(|| sys::disk::trust::home().join(".config"), PathBuf::from)
+        .join("docker/certs.d")
 }
 
 #[cfg(test)]

@@ -114,7 +114,8 @@ impl RemoteRequests {
 
 /// Asks the remote. Even a panic gives an answer, because every run may be waiting for one.
 fn ask(git: &Git<'_>, repo: &Repo) -> Result<String, Problem> {
-    let request = AssertUnwindSafe(|| git::fetch::remote_id(git, &repo.remote, &repo.branch));
+    let request =
+        AssertUnwindSafe(|| git::remote::fetch::remote_id(git, &repo.remote, &repo.branch));
     catch_unwind(request).unwrap_or_else(|_| {
         let message = "a bug in renew ended the request to the remote";
         Err(Problem::engine(Cause::Panic, message, "the next run asks again; please report it"))

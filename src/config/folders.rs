@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use super::default_files::compose_files_among;
-use super::stack::{Entry, group, may_be_folder, presumed_file};
+use super::sections::stack::{Entry, group, may_be_folder, presumed_file};
 use super::{Diagnostic, Loaded, Place, PlaceKind, Service, parse};
 
 /// Tells if a tree has a file at a path, which is relative to `repo.dir`.

@@ -15,7 +15,7 @@ use super::value::glob::HostGlob;
 use super::value::url::HttpUrl;
 use super::value::{duration, git, name, path, size, window};
 use super::{Diagnostic, Loaded, parse};
-use crate::decide::schedule::Schedule;
+use crate::decide::timing::schedule::Schedule;
 use crate::fuzz::{Parser, seen, text};
 use crate::text::dotenv;
 
@@ -28,7 +28,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "config/last_good.rs",
             "config/mod.rs",
             "config/read.rs",
-            "config/service.rs",
+            "config/sections/service.rs",
             "config/json.rs",
         ],
         words: &[
@@ -49,8 +49,8 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "setting",
         sources: &[
-            "config/disk.rs",
-            "config/risks.rs",
+            "config/checks/disk.rs",
+            "config/checks/risks.rs",
             "config/value/choice.rs",
             "config/value/duration.rs",
             "config/value/folder_pattern.rs",
@@ -61,7 +61,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "config/value/url.rs",
             "config/value/window.rs",
             "decide/duration.rs",
-            "decide/window.rs",
+            "decide/timing/window.rs",
         ],
         words: &[
             "https://", "1h30m", "µs", "GiB", "Mon-Fri", "24:00", ".lock", "@{", "ext::", "${A-",
@@ -72,10 +72,10 @@ pub(crate) const PARSERS: &[Parser] = &[
     Parser {
         name: "schedule",
         sources: &[
-            "decide/schedule/every.rs",
-            "decide/schedule/field.rs",
-            "decide/schedule/mod.rs",
-            "decide/schedule/vixie.rs",
+            "decide/timing/schedule/every.rs",
+            "decide/timing/schedule/field.rs",
+            "decide/timing/schedule/mod.rs",
+            "decide/timing/schedule/vixie.rs",
         ],
         words: &["*/", "@every ", "@daily", "L", "sun", "dec", "29 2", "1-7/2"],
         pace_us: 5,
@@ -169,7 +169,11 @@ fn as_json(node: &Node) -> Json {
 
 /// One text, read as each kind of value that a configuration has.
 fn setting(input: &[u8]) -> Option<u64> {
-    assert!(super::risks::mounts_in(&text(input)).iter().all(|path| path.starts_with(['.', '/'])));
+    assert!(
+        super::checks::risks::mounts_in(&text(input))
+            .iter()
+            .all(|path| path.starts_with(['.', '/']))
+    );
     let text = text(input);
     let duration = duration::parse(&text).ok();
     if let Some(read) = duration {

@@ -10,32 +10,37 @@ use crate::problem::Cause;
 use crate::sys::disk::path::normal;
 use std::path::{Path, PathBuf};
 
+use checks::cross_checks;
 use diagnostic::{Lines, Sink};
 use discover::Discovery;
 use json::Node;
 use read::{Found, Reader};
-use stack::Mark;
+use sections::stack::Mark;
+use sections::{acknowledge, host, listen, push, self_update, service};
 use value::choice::OnRemoved;
 use value::folder_pattern::FolderPattern;
 use value::{ValueError, path};
 
+pub use checks::peers::unreachable_peers;
+pub use checks::windows::missed_windows;
+pub use checks::{disk, risks};
 pub use diagnostic::{Diagnostic, Extent};
 pub(crate) use folders::{in_tree, parse_in_tree};
-pub use host::{Docker, Heartbeat, Repo, Retention};
-pub use lease::Lease;
-pub(crate) use lease::way_forward;
-pub use listen::Listen;
 pub use load::{ConfigFile, LoadError, LoadResult, SYSTEM_FILE, load, load_or_last_good};
 pub use lookup::tree_top;
-pub use notify::{Notify, NotifyTarget};
-pub use peers::unreachable_peers;
 pub use place::{Place, PlaceKind};
-pub use policy::{DataSharing, Drain, EffectivePolicy};
-pub use push::PushSettings;
-pub use self_update::{SELF_LEASE, SelfUpdate};
-pub(crate) use service::VariableFile;
-pub use service::{Health, Service, Timeouts, Verify};
-pub use snapshot::Snapshot;
+pub use sections::host::{Docker, Heartbeat, Repo, Retention};
+pub use sections::lease::Lease;
+pub(crate) use sections::lease::way_forward;
+pub use sections::listen::Listen;
+pub use sections::notify;
+pub use sections::notify::{Notify, NotifyTarget};
+pub use sections::policy::{DataSharing, Drain, EffectivePolicy};
+pub use sections::push::PushSettings;
+pub use sections::self_update::{SELF_LEASE, SelfUpdate};
+pub(crate) use sections::service::VariableFile;
+pub use sections::service::{Health, Service, Timeouts, Verify};
+pub use sections::snapshot::Snapshot;
 pub use value::choice::{
     FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow,
     UpdateChannel, UpdateMethod, UpdateMode,
@@ -45,47 +50,32 @@ pub use value::lease::LeaseUrl;
 pub use value::name::ServiceName;
 pub use value::url::HttpUrl;
 pub use value::window::Window;
-pub use windows::missed_windows;
 
 pub mod diagnostic;
 pub(crate) mod discover;
-pub mod disk;
 pub mod field_type;
 pub mod fields;
 pub mod hints;
 pub mod json;
 pub mod last_good;
-mod lease;
 pub mod load;
 pub mod lookup;
-pub mod risks;
 pub mod schema;
 pub mod value;
 
-mod acknowledge;
 pub mod callers;
+pub(crate) mod checks;
 mod comments;
-mod cross_checks;
 pub(crate) mod default_files;
 mod folders;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod host;
-mod listen;
-pub mod notify;
-mod peers;
 mod place;
-mod policy;
-mod push;
 mod read;
-mod self_update;
-mod service;
-mod snapshot;
+pub(crate) mod sections;
 pub(crate) mod splay;
-mod stack;
 pub(crate) mod stack_settings;
 mod unknown_keys;
-mod windows;
 
 /// The largest configuration file that is read, in bytes.
 pub const FILE_BYTES_MAX: u64 = 4 << 20;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::heartbeat;
-use crate::decide::backoff::RESTART;
-use crate::decide::supervisor::SupervisedState;
+use crate::decide::timing::backoff::RESTART;
+use crate::decide::timing::supervisor::SupervisedState;
 use crate::events::Event;
 use crate::problem::{Cause, Problem};
 use crate::state::StoredKey::Known;

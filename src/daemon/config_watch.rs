@@ -102,7 +102,7 @@ impl FileWatch {
 /// Hashes the content, or the error if it is unreadable (too large, not a file). `None` if the path
 /// does not exist.
 fn hash(path: &Path) -> Option<[u8; 32]> {
-    match sys::fs::read_bounded(path, FILE_BYTES_MAX) {
+    match sys::disk::fs::read_bounded(path, FILE_BYTES_MAX) {
         Ok(text) => Some(Sha256::digest(text).into()),
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => None,
         Err(cause) => Some(Sha256::digest(cause.to_string()).into()),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::Daemon;
 use crate::config::{Config, Service};
-use crate::decide::schedule::Schedule;
-use crate::decide::scheduler::First;
+use crate::decide::timing::schedule::Schedule;
+use crate::decide::timing::scheduler::First;
 use crate::sys::disk::fs::Stamp;
 use crate::sys::env;
 

@@ -10,7 +10,7 @@ use super::shutdown::{Shutdown, ShutdownPhase, Succession};
 use super::systemd::count_services;
 use crate::config::{Loaded, splay};
 use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
-use crate::decide::scheduler::{First, SchedulerEvent, Task};
+use crate::decide::timing::scheduler::{First, SchedulerEvent, Task};
 use crate::events;
 use crate::problem::{Cause, Problem};
 use crate::push::host::PushHost;

@@ -36,8 +36,10 @@ use chrono::{DateTime, Local, Utc};
 
 use crate::config::Config;
 use crate::control::{self, ControlHandler, ServiceOrder};
-use crate::decide::scheduler::{First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger};
-use crate::decide::supervisor::Pauses;
+use crate::decide::timing::scheduler::{
+    First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger,
+};
+use crate::decide::timing::supervisor::Pauses;
 use crate::events::{self, RunEvent};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::host::{PushHost, PushPasses};

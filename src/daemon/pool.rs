@@ -10,7 +10,7 @@ use std::thread;
 
 use crate::config::Config;
 use crate::control::ServiceOrder;
-use crate::decide::scheduler::{Request, Trigger, Wakeup};
+use crate::decide::timing::scheduler::{Request, Trigger, Wakeup};
 use crate::reconcile::{Report, Restart};
 use crate::sys::threads::doorbell::Doorbell;
 use crate::sys::threads::mutex::locked;

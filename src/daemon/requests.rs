@@ -125,7 +125,7 @@ mod tests {
     use crate::daemon::heartbeat;
     use crate::daemon::supervisor::Supervisor;
     use crate::daemon::view::{SharedStatus, View};
-    use crate::decide::supervisor::Pauses;
+    use crate::decide::timing::supervisor::Pauses;
     use crate::state::StateDir;
     use crate::state::runs::skipped;
     use crate::sys::time::clock::{Clock, SystemClock};

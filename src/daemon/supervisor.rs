@@ -11,7 +11,7 @@ use std::{io, thread};
 use chrono::{DateTime, Utc};
 
 use super::pool::panic_message;
-use crate::decide::supervisor::{Pauses, Supervision};
+use crate::decide::timing::supervisor::{Pauses, Supervision};
 use crate::problem::{Cause, Problem};
 use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
@@ -228,8 +228,8 @@ mod tests {
     use std::time::Duration;
 
     use super::Supervisor;
-    use crate::decide::backoff::Backoff;
-    use crate::decide::supervisor::Pauses;
+    use crate::decide::timing::backoff::Backoff;
+    use crate::decide::timing::supervisor::Pauses;
     use crate::problem::{Cause, Problem};
     use crate::sys::threads::stoppable_wait::StoppableWait;
     use crate::sys::time::clock::{SystemClock, wait_for};

@@ -9,8 +9,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::supervisor::Components;
 use crate::config::{Config, Service};
-use crate::decide::scheduler::Trigger;
-use crate::decide::supervisor::SupervisedState;
+use crate::decide::timing::scheduler::Trigger;
+use crate::decide::timing::supervisor::SupervisedState;
 use crate::problem::{Cause, Problem};
 use crate::state::StoredKey::Known;
 use crate::state::history::ProblemSince;
@@ -199,8 +199,8 @@ mod tests {
     use super::{ActiveRun, SharedStatus, View};
     use crate::config;
     use crate::daemon::supervisor::Supervisor;
-    use crate::decide::scheduler::Trigger;
-    use crate::decide::supervisor::Pauses;
+    use crate::decide::timing::scheduler::Trigger;
+    use crate::decide::timing::supervisor::Pauses;
     use crate::sys::threads::stop::Stop;
     use crate::sys::time::clock::Clock;
 

@@ -2,10 +2,8 @@
 //! clock, so every decision can be replayed in a test.
 
 pub(crate) mod answers;
-pub mod backoff;
 pub(crate) mod closure;
 pub(crate) mod data;
-pub mod debounce;
 pub mod duration;
 pub(crate) mod failure;
 pub mod gate;
@@ -17,15 +15,13 @@ pub mod outcome;
 pub mod plan;
 pub mod quarantine;
 pub mod repeat;
-pub(crate) mod restarts;
 pub(crate) mod rollback;
-pub mod schedule;
-pub mod scheduler;
 pub(crate) mod served;
 pub(crate) mod settings;
-pub mod supervisor;
+pub(crate) mod timing;
 pub(crate) mod verdict;
 pub(crate) mod version;
 pub mod waves;
 pub(crate) mod way_on;
-pub mod window;
+
+pub use timing::{backoff, debounce, schedule, scheduler, supervisor, window};

@@ -49,5 +49,5 @@ fn installed() -> Option<DateTime<Utc>> {
 
 fn committed(host: Host<'_>) -> Option<DateTime<Utc>> {
     let git = open_for_plan(host.clients, host.config, DEADLINE).ok()?;
-    git::position::committed_at(&git)
+    git::worktree::position::committed_at(&git)
 }

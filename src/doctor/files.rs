@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::config::disk::projects;
+use crate::config::checks::disk::projects;
 use crate::problem::{Cause, Problem, free_space};
 use crate::reconcile::bytes;
 use crate::stacks::resolve::env_file::Env;

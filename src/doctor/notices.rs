@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::finding::{Finding, Host};
 use crate::config::NotifyTarget;
-use crate::config::notify::{HeaderSource, read_secret};
+use crate::config::sections::notify::{HeaderSource, read_secret};
 use crate::config::value::duration::show;
 use crate::problem::{Cause, Problem};
 

@@ -48,7 +48,8 @@ pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
             findings.extend(external);
         }
         Err(problem) => {
-            let fetched = git::fetch::preview(&git, &config.repo.remote, &config.repo.branch);
+            let fetched =
+                git::remote::fetch::preview(&git, &config.repo.remote, &config.repo.branch);
             findings.push(remote(config, &git, fetched.err()));
             let message = format!("no stack was checked: {}", problem.message);
             findings.push(Finding::fail("stack", problem.with_message(message)));

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::finding::{Finding, Host};
+use crate::config::checks::disk::OVERRIDES;
+use crate::config::checks::risks::MOUNT_LESS;
 use crate::config::discover::Omission;
-use crate::config::disk::OVERRIDES;
-use crate::config::risks::MOUNT_LESS;
 use crate::docker::engine::Container;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem, SET_VARIABLES};

@@ -297,10 +297,10 @@ impl Git<'_> {
 
     /// The resolution for a command that failed on a read-only or full disk. Git does not always say so.
     pub(super) fn disk_remedy(&self, complaint: &str) -> Option<String> {
-        if sys::mount_table::is_read_only(&self.top) {
+        if sys::disk::mount_table::is_read_only(&self.top) {
             return Some(MEND_DISK.to_owned());
         }
-        let is_full = GitMessage::NoSpace.is_in(complaint) || sys::fs::is_full(&self.top);
+        let is_full = GitMessage::NoSpace.is_in(complaint) || sys::disk::fs::is_full(&self.top);
         is_full.then(|| free_space(&self.top))
     }
 

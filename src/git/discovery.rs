@@ -37,7 +37,7 @@ pub(super) fn owner_of(top: &Path) -> Result<(Option<Identity>, PathBuf), Proble
         Problem::setup(Cause::RepoMissing, format!("cannot open {}: {cause}", top.display()), "")
     })?;
     if ours != 0 || meta.uid() == 0 {
-        return Ok((None, sys::trust::home()));
+        return Ok((None, sys::disk::trust::home()));
     }
     let identity = Identity::of_owner(&meta);
     sys::container::provide_account(identity);

@@ -230,7 +230,7 @@ impl<'a> Git<'a> {
 
     /// Makes a temporary folder in which the owner of the tree can write.
     pub(super) fn temp_dir(&self) -> Result<TempDir, Problem> {
-        let parent = sys::trust::temp_dir();
+        let parent = sys::disk::trust::temp_dir();
         TempDir::create_as(self.files(), &parent).map_err(|cause| {
             let parent = parent.display();
             Problem::setup(

@@ -114,7 +114,7 @@ pub(super) fn open_distrusted(mut git: Git<'_>, problem: Problem) -> Result<Git<
 /// Checks a configuration file and all files that it includes, even conditionally.
 fn check_file(git: &Git<'_>, file: &Path, depth: u32) -> Result<(), Problem> {
     check_root_only(git, file)?;
-    let is_plain = match sys::fs::read_bounded(file, BYTES_MAX) {
+    let is_plain = match sys::disk::fs::read_bounded(file, BYTES_MAX) {
         Ok(text) => !text.to_ascii_lowercase().windows(7).any(|word| word == b"[includ"),
         Err(_) => !file.is_file(),
     };

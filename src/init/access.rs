@@ -57,8 +57,8 @@ impl Keys {
         git: &Git<'_>,
         draft: &mut Draft,
     ) -> Result<(), Problem> {
-        let (remote, _) = git::position::followed(git)?;
-        let url = git::access::url_of(git, &remote)?;
+        let (remote, _) = git::worktree::position::followed(git)?;
+        let url = git::remote::access::url_of(git, &remote)?;
         if *self == Keys::default() {
             if container::is_inside()
                 && !trust::home().join(".ssh").exists()
@@ -72,7 +72,7 @@ impl Keys {
         for file in [&files.ssh_key_file, &files.token_file].into_iter().flatten() {
             hand_over(file, git, draft);
         }
-        git::access::with_credentials(git.with_exec(exec), &remote, &files).map(drop)
+        git::remote::access::with_credentials(git.with_exec(exec), &remote, &files).map(drop)
     }
 }
 

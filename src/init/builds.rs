@@ -1,7 +1,7 @@
 //! Lets renew build the images of a repository that has `build:` sections.
 
+use super::discover::tree::Tree;
 use super::draft::Draft;
-use super::tree::Tree;
 
 /// Writes `build` into the defaults if a stack, or a file that it names, has a `build:` section.
 pub fn configure(tree: &Tree, draft: &mut Draft) {

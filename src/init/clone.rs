@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use super::discover::tree::Tree;
 use super::draft::{Draft, GIT_DEADLINE, Keys, absolute};
-use super::tree::Tree;
 use super::{access, discover};
 use crate::config::load::FILE_NAME;
 use crate::config::value::git::repository_url;
@@ -80,11 +80,11 @@ fn earlier_clone<'e>(
         return Ok(None);
     }
     let is_the_same = |git: &Git<'_>| -> Result<bool, Problem> {
-        let (remote, followed) = git::position::followed(git)?;
+        let (remote, followed) = git::worktree::position::followed(git)?;
         let head = git.commit("HEAD")?;
-        let changes = head.map(|head| git::differences::list(git, &head)).transpose()?;
+        let changes = head.map(|head| git::worktree::differences::list(git, &head)).transpose()?;
         Ok(git.top() == real(dir)
-            && git::access::url_of(git, &remote)? == url
+            && git::remote::access::url_of(git, &remote)? == url
             && branch.is_none_or(|branch| branch == followed)
             && changes.is_some_and(|all| all.iter().all(|it| !it.changes_file())))
     };
@@ -118,19 +118,18 @@ fn clone<'e>(
 ) -> Result<Git<'e>, Problem> {
     let branch = match branch {
         Some(branch) => branch,
-        None => {
-            git::clone::default_branch(url, access, GIT_DEADLINE, exec)?.unwrap_or("main".into())
-        }
+        None => git::remote::clone::default_branch(url, access, GIT_DEADLINE, exec)?
+            .unwrap_or("main".into()),
     };
     log::info!("cloning {} into {}", redact(url), dir.display());
     let (source, top) = (CloneSource { url, remote: "origin", branch: &branch }, real(dir));
     let check = |listing: &Listing| refuse_state(&top.join(".renew"), &top, listing);
-    git::clone::create(&source, dir, access, &check, GIT_DEADLINE, exec).map_err(|problem| {
-        match access::advice(url, &problem) {
+    git::remote::clone::create(&source, dir, access, &check, GIT_DEADLINE, exec).map_err(
+        |problem| match access::advice(url, &problem) {
             Some(advice) => problem.with_resolution(advice.to_owned()),
             None => problem,
-        }
-    })
+        },
+    )
 }
 
 fn fill(git: &Git<'_>, url: &str, name: &str, draft: &mut Draft) -> Result<(), Problem> {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::command;
+use super::discover::tree::default_files;
 use super::draft::Draft;
 use super::output::Output;
-use super::tree::default_files;
 use crate::clients::Clients;
 use crate::config::Config;
 use crate::config::load::FILE_NAME;

@@ -1,20 +1,28 @@
 //! Finds the stacks of a repository by the names of its files. Runs no compose.
 
+pub(super) mod doco_cd;
+pub(super) mod hosts;
+pub(super) mod inactive;
+pub(super) mod layout;
+pub(super) mod old_tool;
+pub(super) mod parts;
+pub(super) mod tree;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::doco_cd::{self, Deployment};
 use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
-use super::tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
-use super::{builds, hosts, inactive, old_tool, parts, patterns, profiles, sops, variables};
-use crate::config::disk::OVERRIDES;
+use super::{builds, patterns, profiles, sops, variables};
+use crate::config::checks::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
-use crate::init::tree::is_hidden;
+use crate::init::discover::tree::is_hidden;
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::disk::path::is_yaml;
+use doco_cd::Deployment;
+use tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
 
 /// The compose files that are asked for, and how they refer to each other.
 struct Survey<'t> {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::discover::tree::listed;
 use super::entry::{DraftService, Entry, Fields, Pattern};
 use super::output::{Earlier, Output};
 use super::selection::Selection;
-use super::tree::listed;
 use crate::config::discover::{as_if_committed, with_working_tree};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
@@ -173,7 +173,7 @@ impl Draft {
 
     /// Sets the working tree and its branch, and a state directory that none of `running` mounts.
     pub(super) fn follow(&mut self, git: &Git<'_>, running: &[Container]) -> Result<(), Problem> {
-        let (top, (remote, branch)) = (git.top(), git::position::followed(git)?);
+        let (top, (remote, branch)) = (git.top(), git::worktree::position::followed(git)?);
         if self.path.parent().map(real).as_deref() != Some(top) {
             self.repo.insert("dir", top.to_string_lossy().into());
         }
@@ -197,7 +197,7 @@ impl Draft {
         } else if StateDir::at(&usual).check().is_err() || mounts.any(|mount| mount.source != "/") {
             let parent = match sys::env::effective_uid() {
                 0 => PathBuf::from("/var/lib"),
-                _ => sys::trust::home().join(".local/state"),
+                _ => sys::disk::trust::home().join(".local/state"),
             };
             let hash = sha256(top.to_string_lossy().as_bytes());
             self.state_dir = Some(parent.join(format!("renew-{hash:.8}")));
@@ -242,7 +242,7 @@ impl Draft {
             self.defaults.insert("on_removed", "down".into());
             self.notes.push("\"on_removed\": \"down\" removes the containers of a stack that you delete in git. Its volumes and data stay".to_owned());
         }
-        let checked = config::disk::check(&loaded, &self.path);
+        let checked = config::checks::disk::check(&loaded, &self.path);
         if !checked.errors.is_empty() {
             return Err(invalid(&checked.errors));
         }
@@ -276,5 +276,5 @@ pub(crate) struct Keys {
 
 /// Resolves a path of the command line against the current directory.
 pub fn absolute(path: &Path) -> PathBuf {
-    sys::path::normal(&sys::env::current_dir().join(path))
+    sys::disk::path::normal(&sys::env::current_dir().join(path))
 }

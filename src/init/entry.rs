@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::tree::{folder_of, name_of};
+use super::discover::tree::{folder_of, name_of};
 use crate::config::discover;
 use crate::config::value::path::FOLDER;
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::discover;
+use super::discover::inactive;
+use super::discover::tree::{SAMPLES, Tree, folder_of, is_called, is_hidden, name_of};
 use super::draft::Draft;
-use super::tree::{SAMPLES, Tree, folder_of, is_called, is_hidden, name_of};
-use super::{discover, inactive};
 use crate::config::discover::AllStacks;
 use crate::problem::{Cause, Problem};
 use crate::sys::disk::path::is_yaml;

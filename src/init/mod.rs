@@ -7,27 +7,20 @@ mod clone;
 mod command;
 mod container;
 mod discover;
-mod doco_cd;
 mod draft;
 mod elsewhere;
 mod entry;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod guess;
-mod hosts;
-mod inactive;
-mod layout;
-mod old_tool;
 mod orphans;
 mod output;
-mod parts;
 mod patterns;
 mod profiles;
 mod running;
 mod selection;
 mod settle;
 mod sops;
-mod tree;
 mod variables;
 
 use std::collections::BTreeSet;
@@ -52,9 +45,9 @@ use crate::git;
 use crate::problem::{Cause, Problem};
 use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::text_or_empty;
+use discover::tree::{TEXT_BYTES_MAX, Tree, name_of};
 use draft::GIT_DEADLINE;
 use running::RunningStack;
-use tree::{TEXT_BYTES_MAX, Tree, name_of};
 
 /// Fills a draft with the compose projects of one working tree: the one around `cwd` if it has
 /// stacks, else the one with the most running stacks.

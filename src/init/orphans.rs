@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::discover::tree::Tree;
+use super::discover::{doco_cd, hosts, parts};
 use super::draft::{Draft, GIT_DEADLINE};
 use super::entry::DraftService;
-use super::tree::Tree;
-use super::{doco_cd, hosts, parts};
 use crate::clients::Clients;
 use crate::config::value::name::normalised_project;
 use crate::docker::engine::Container;

@@ -44,7 +44,7 @@ impl Output {
         if exists(path) && Files::OWN.read(path, 1 << 20).ok().as_deref() != Some(text.as_bytes()) {
             Files::OWN.rename(path, &aside(path))?;
         }
-        sys::fs::replace(path, text.as_bytes())?;
+        sys::disk::fs::replace(path, text.as_bytes())?;
         Files::OWN.set_mode(path, *mode)
     }
 }

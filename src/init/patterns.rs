@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::discover::tree::{Tree, folder_of, is_hidden, name_of};
 use super::draft::Draft;
 use super::entry::{DraftService, Layout, Pattern, service_name};
-use super::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::config::default_files;
 use crate::config::value::name::NAME;
 use crate::sys::disk::path::is_yaml;

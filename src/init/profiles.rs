@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::discover::tree::Tree;
 use super::draft::Draft;
-use super::tree::Tree;
 use crate::problem::{Cause, Problem};
 
 /// Writes the profiles of `--profile`, and notes the others.

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::discover::old_tool;
+use super::discover::tree::{Tree, default_files, listed};
 use super::draft::Draft;
 use super::entry::DraftService;
-use super::old_tool;
 use super::selection::Selection;
-use super::tree::{Tree, default_files, listed};
 use crate::clients::Clients;
 use crate::config::tree_top;
 use crate::docker::compose::Scope;
@@ -167,7 +167,7 @@ pub fn add_services(
     stacks: &[RunningStack],
     draft: &mut Draft,
 ) -> Result<(), Problem> {
-    let (compose, tracked) = (clients.compose()?, git::tracked::list(git)?);
+    let (compose, tracked) = (clients.compose()?, git::objects::tracked::list(git)?);
     let (mut joining, mut parents) = (Vec::new(), BTreeSet::new());
     for stack in stacks {
         let inside = stack.scope.files.iter().filter_map(|file| git.inside(file));

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::inactive;
-use super::tree::{Tree, folder_of, is_hidden, name_of};
+use super::discover::inactive;
+use super::discover::tree::{Tree, folder_of, is_hidden, name_of};
 use crate::problem::{Cause, Problem};
 use crate::sys;
 use crate::sys::disk::fs::real;

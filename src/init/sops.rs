@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::discover::tree::{Tree, folder_of, is_called, listed, name_of};
 use super::draft::Draft;
-use super::tree::{Tree, folder_of, is_called, listed, name_of};
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
 use crate::sys::container;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::doco_cd;
+use super::discover::doco_cd;
+use super::discover::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
-use super::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, listed, name_of};
 use crate::config::value::path::FOLDER;
 use crate::problem::foreign::decrypt::is_locked;
 use crate::sys::disk::path::is_yaml;

@@ -7,7 +7,7 @@ use super::deliver::{Miss, Post};
 use super::preset::Notice;
 use super::select::is_forge;
 use super::{alerts, forge, host_status};
-use crate::config::notify::HeaderSource;
+use crate::config::sections::notify::HeaderSource;
 use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
 use crate::state::StateDir;
 use crate::state::events::receivers;

@@ -9,7 +9,7 @@ use chrono::DateTime;
 
 use super::fit::cut;
 use super::preset::Message;
-use crate::config::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
+use crate::config::sections::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
 use crate::config::value::choice::NotifyMethod;
 use crate::config::{Config, HttpUrl, Notify, NotifyKind, NotifyTarget};
 use crate::secrets::{self, SecretScope, Secrets};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
-use crate::config::notify::TITLE;
+use crate::config::sections::notify::TITLE;
 use crate::events::{EventLevel, EventLine, EventName};
 use crate::state::data::in_brief;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};

@@ -83,7 +83,7 @@ impl<'a> Context<'a> {
     pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
         let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
         let is_sync = repository.is_some() || clients.round.freshness.get() == Freshness::Shared;
-        let temp = if is_sync { state.temp() } else { sys::trust::temp_dir() };
+        let temp = if is_sync { state.temp() } else { sys::disk::trust::temp_dir() };
         let skip = config.state_dir.clone();
         let revision = Revision {
             ceded: &choice.ceded,
@@ -156,7 +156,8 @@ impl<'a> Context<'a> {
             let members = self.config.services.iter().flat_map(|service| &service.discovered);
             let earlier = members.flat_map(|member| &member.moved).flat_map(Moved::folders);
             let earlier = earlier.map(|folder| place.join(folder));
-            let real = folders.chain(earlier).chain([place.clone()]).map(|dir| sys::fs::real(&dir));
+            let real =
+                folders.chain(earlier).chain([place.clone()]).map(|dir| sys::disk::fs::real(&dir));
             Arc::new(real.map(|dir| dir.to_string_lossy().into_owned()).collect())
         }))
     }

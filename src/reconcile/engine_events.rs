@@ -6,9 +6,9 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use crate::clients::Clients;
-use crate::decide::debounce::{Debounce, Lifecycle, QUIET};
 use crate::decide::plan::ServiceKey;
-use crate::decide::restarts::Restarts;
+use crate::decide::timing::debounce::{Debounce, Lifecycle, QUIET};
+use crate::decide::timing::restarts::Restarts;
 use crate::docker::compose_process::ComposeProcess;
 use crate::docker::engine::{EngineSubscription, LiveEvent, State};
 use crate::problem::{Cause, Problem};

@@ -45,7 +45,7 @@ pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub use observe::health::find_incidents;
 pub(crate) use observe::health::look_at_health;
-pub(crate) use observe::origin::{is_made_here, is_only_here};
+pub(crate) use observe::images::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub(crate) use operator::approve::approve;
 pub use operator::by_hand::ByHand;

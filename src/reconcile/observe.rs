@@ -1,27 +1,20 @@
 //! Asks the engine and the registries about containers and images. Changes and decides nothing.
 
-pub mod aging;
-pub mod builds;
-pub mod checks;
 pub mod condition;
-pub mod crash_loop;
 pub mod definition;
 mod down;
 pub mod elsewhere;
 pub mod engine_outage;
-pub mod examination;
 pub mod extra_networks;
 pub mod health;
 pub mod hooks;
-mod images;
+pub mod images;
 pub mod interrupted;
 pub mod last_output;
 pub mod listeners;
-pub mod local_image;
 pub mod mounted_text;
 pub mod mounts;
 pub mod networks;
-pub mod origin;
 pub mod orphans;
 pub mod outgoing;
 pub mod read_back;
@@ -49,9 +42,10 @@ use crate::stacks::stack::Stacks;
 use crate::stacks::stack::builds::Sources;
 use crate::state::repository::torn_files;
 use crate::state::{Record, ServiceRecord};
-use aging::Aging;
 use definition::{definition_of, has_files, made_from};
-use images::ImageSurvey;
+use health::{checks, crash_loop};
+use images::aging::Aging;
+use images::{ImageSurvey, builds, origin};
 use orphans::StoppedOrphans;
 use sharing::Joins;
 

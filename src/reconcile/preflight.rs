@@ -13,28 +13,24 @@ pub mod values;
 pub mod vanished;
 pub mod vetoes;
 pub mod window;
-pub mod writers;
 
-mod addresses;
-mod claims;
+pub mod claims;
 mod drivers;
 mod duplicate_project;
-mod holders;
 mod images;
 mod lookup;
-mod names;
 mod networks;
 mod parents;
 mod paths;
-mod ports;
 mod providers;
 
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
+use claims::{addresses, names, ports};
 use lookup::Candidate;
 
+pub use claims::holders::may_be_held;
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
-pub use holders::may_be_held;
 pub use lookup::{Blocked, Preflight};
 pub use networks::{belongs_to, is_own};
 pub(crate) use networks::{create_by_hand, named_in_mode};

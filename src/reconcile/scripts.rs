@@ -109,7 +109,7 @@ impl<'a> Scripts<'a> {
         }
         let mut env = vec![
             ("PATH", sys::env::search_path()),
-            ("HOME", sys::trust::home().into()),
+            ("HOME", sys::disk::trust::home().into()),
             ("LANG", "C.UTF-8".into()),
             ("RENEW_SCRIPT", key.into()),
             ("RENEW_SERVICE", self.service.name.as_str().into()),
@@ -211,7 +211,7 @@ impl<'a> Scripts<'a> {
                 "the interpreter in its `#!` line is not installed".to_owned(),
                 "install that program, or name another in the script",
             ),
-            _ if sys::fs::is_noexec(program) => (
+            _ if sys::disk::fs::is_noexec(program) => (
                 format!("{} is on a file system mounted noexec", dir.display()),
                 "set state_dir to a place from which programs may be run",
             ),

@@ -25,7 +25,7 @@ use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, j
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::checks::overlook;
+use crate::reconcile::observe::health::checks::overlook;
 use crate::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
 use subject::Subject;

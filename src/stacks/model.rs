@@ -2,32 +2,24 @@
 //!
 //! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
-pub mod addresses;
-pub mod binds;
 pub mod build;
 pub mod complete;
-pub mod data;
 pub mod devices;
 pub mod dollars;
-pub mod given_files;
 pub mod hooks;
-pub mod hosts;
 pub mod likeness;
-pub mod mounts;
-pub mod opened;
 pub mod overlap;
-pub mod ports;
-pub mod private_paths;
 pub mod privileges;
 pub mod providers;
-pub mod routes;
 pub mod spelling;
 pub mod values;
 pub mod variables;
 
 mod narrow;
+pub mod network;
 pub(crate) mod parse;
 pub(crate) mod sharing;
+pub mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -38,9 +38,9 @@ use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::stacks::model::complete::complete;
-use crate::stacks::model::private_paths::refuse_private;
 use crate::stacks::model::privileges::all_asked_paths;
 use crate::stacks::model::providers::refuse_providers;
+use crate::stacks::model::storage::private_paths::refuse_private;
 use crate::stacks::model::{Model, parse};
 use crate::stacks::source::ceded::Ceded;
 use crate::stacks::source::repository::Repository;
@@ -175,7 +175,7 @@ impl<'a> Resolver<'a> {
         let listing = match self.revision.listing.as_ref().or(self.memory.listing.get()) {
             Some(listing) => listing,
             None => {
-                let listed = git::tree::shared(self.git, self.tree())?;
+                let listed = git::objects::tree::shared(self.git, self.tree())?;
                 self.memory.listing.get_or_init(|| listed)
             }
         };
@@ -211,7 +211,8 @@ impl<'a> Resolver<'a> {
         ];
         let env_hash = env.sha256().key_text();
         let more = if self.git.follows_submodules() { " submodules" } else { "" };
-        let sparse = git::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
+        let sparse =
+            git::worktree::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
         let ceded = self.revision.ceded.key();
         sha256(&format!("({}) {env_hash}{more}{sparse}{ceded}", parts.join(", ")))
     }

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use super::record::projects::{Projects, ServiceRecord};
 use super::storage::file::is_zero;
-use crate::decide::backoff::STALE;
 use crate::decide::plan::ServiceKey;
+use crate::decide::timing::backoff::STALE;
 use builds::BuiltImage;
 use seen_tags::SeenTag;
 

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::outcome::Outcome;
-use crate::decide::supervisor::SupervisedState;
+use crate::decide::timing::supervisor::SupervisedState;
 use crate::problem::Cause;
 use crate::state::StoredKey;
 use crate::state::history::ProblemSince;

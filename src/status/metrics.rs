@@ -13,7 +13,7 @@ use crate::config::{Config, Service};
 use crate::decide::answers::CommitResult;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
-use crate::decide::supervisor::SupervisedState;
+use crate::decide::timing::supervisor::SupervisedState;
 use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
 use crate::state::StoredKey::Known;

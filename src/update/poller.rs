@@ -8,7 +8,7 @@ use semver::Version;
 
 use super::updater::Updater;
 use crate::config::{UpdateMode, splay};
-use crate::decide::window::{Opening, opening};
+use crate::decide::timing::window::{Opening, opening};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::state::self_update::slots::{Slots, UpdateSearch};

@@ -16,11 +16,11 @@ const LINES_MAX: usize = 500;
 const ONLY_IN_SYS: &[(&str, &str)] = &[
     ("std::process::Command", "sys::exec"),
     ("Command::new(", "sys::exec"),
-    ("Instant::now", "sys::clock"),
-    ("SystemTime", "sys::clock"),
-    ("Utc::now", "sys::clock"),
-    ("Local::now", "sys::clock"),
-    ("thread::sleep", "sys::clock"),
+    ("Instant::now", "sys::time::clock"),
+    ("SystemTime", "sys::time::clock"),
+    ("Utc::now", "sys::time::clock"),
+    ("Local::now", "sys::time::clock"),
+    ("thread::sleep", "sys::time::clock"),
     ("env::var", "sys::env"),
 ];
 
@@ -313,10 +313,10 @@ const READS_PROSE: &[(&str, &str)] = &[
     ("events/transitions.rs", "gives a command once"),
     ("status/conditions.rs", "gives a command once"),
     ("cli/wait.rs", "prints equal words once"),
-    ("cli/group.rs", "prints equal words once"),
-    ("cli/render.rs", "prints equal words once"),
-    ("cli/render/brief.rs", "prints equal words once"),
-    ("cli/diagnostics.rs", "prints equal words once"),
+    ("cli/printing/group.rs", "prints equal words once"),
+    ("cli/printing/render.rs", "prints equal words once"),
+    ("cli/printing/render/brief.rs", "prints equal words once"),
+    ("cli/printing/diagnostics.rs", "prints equal words once"),
     ("config/diagnostic.rs", "prints equal words once"),
     ("reconcile/apply/batch.rs", "quotes a complaint of compose once"),
 ];

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 use serde_json::json;
 
-use crate::cli::command::{Args, JSON};
-use crate::cli::output::{self, EXIT_SETUP};
+use crate::cli::common::command::{Args, JSON};
+use crate::cli::printing::output;
+use crate::cli::printing::output::EXIT_SETUP;
+use crate::cli::printing::screen::Screen;
+use crate::cli::printing::table::Table;
+use crate::cli::printing::untrusted_text::one_line;
 use crate::cli::push::results::fail;
-use crate::cli::screen::Screen;
-use crate::cli::table::Table;
-use crate::cli::untrusted_text::one_line;
 use crate::push::pki::encoding::Validity;
 use crate::push::pki::trust::FleetRole;
 use crate::push::sender::fleet::Fleet;

@@ -1,6 +1,6 @@
 //! The options of `renew push`.
 
-use crate::cli::command::Flag;
+use crate::cli::common::command::Flag;
 
 pub const EXCEPT: Flag = Flag::with_value(
     "--except",

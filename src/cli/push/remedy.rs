@@ -5,10 +5,11 @@ use serde_json::Value;
 
 use super::commands::Origin;
 use super::flags::TIMEOUT;
-use crate::cli::command::{Args, JSON, Usage};
-use crate::cli::output::{self, EXIT_SETUP};
+use crate::cli::common::command::{Args, JSON, Usage};
 use crate::cli::pause::{FOR, REASON, positive_duration};
-use crate::cli::screen::Screen;
+use crate::cli::printing::output;
+use crate::cli::printing::output::EXIT_SETUP;
+use crate::cli::printing::screen::Screen;
 use crate::cli::unlock::HOLDER;
 use crate::cli::why::text::{Passage, render};
 use crate::problem::{Cause, Problem};

@@ -1,10 +1,10 @@
 //! The newest commit and both answers, as text.
 
 use crate::answers::ServiceAnswers;
-use crate::cli::progress;
-use crate::cli::screen::{Screen, Tone};
-use crate::cli::table::Table;
-use crate::cli::untrusted_text::one_line;
+use crate::cli::printing::progress;
+use crate::cli::printing::screen::{Screen, Tone};
+use crate::cli::printing::table::Table;
+use crate::cli::printing::untrusted_text::one_line;
 use crate::config::hints;
 use crate::decide::answers::{AgainstGit, CommitResult};
 use crate::stacks::source::target::short;

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::answers::{ComposeAnswer, EngineSight};
-use crate::cli::clients::clients;
+use crate::cli::common::clients::clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::look_at_health;

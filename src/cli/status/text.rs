@@ -3,11 +3,12 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{answers, headline};
-use crate::cli::group::{Detail, Explained};
-use crate::cli::render::subject;
-use crate::cli::screen::{Screen, Tone};
-use crate::cli::table::Table;
-use crate::cli::untrusted_text::{self, one_line};
+use crate::cli::printing::group::{Detail, Explained};
+use crate::cli::printing::render::subject;
+use crate::cli::printing::screen::{Screen, Tone};
+use crate::cli::printing::table::Table;
+use crate::cli::printing::untrusted_text;
+use crate::cli::printing::untrusted_text::one_line;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
 use crate::problem::Cause;

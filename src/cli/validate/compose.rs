@@ -6,15 +6,16 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::clients::Clients;
+use crate::config::checks::disk;
 use crate::config::discover::AllStacks;
 use crate::config::value::ValueError;
-use crate::config::{self, ConfigFile, Diagnostic, Loaded, Service, disk, tree_top};
+use crate::config::{ConfigFile, Diagnostic, Loaded, Service, tree_top};
 use crate::problem::{Cause, Problem};
 use crate::stacks::stack::trial::Trial;
 use crate::stacks::stack::trial::copy::CloneCopy;
 use crate::sys::disk::fs::real;
 use crate::sys::env;
-use crate::{git, init};
+use crate::{config, git, init};
 
 /// The time limit for listing the files of a clone.
 const GIT_DEADLINE: Duration = Duration::from_secs(60);

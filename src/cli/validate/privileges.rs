@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::cli::clients::clients;
+use crate::cli::common::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::value::choice::Whole;
 use crate::config::value::privilege::Ask;

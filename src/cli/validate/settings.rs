@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use crate::cli::clients::clients;
+use crate::cli::common::clients::clients;
 use crate::config::stack_settings::{Origin, Setting};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Loaded, Place, PlaceKind, Service};

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use crate::cli::clients::clients;
+use crate::cli::common::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
 use crate::problem::{Cause, Problem};

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::answers::CommitAnswer;
-use crate::cli::clients::clients;
-use crate::cli::command::Usage;
+use crate::cli::common::clients::clients;
+use crate::cli::common::command::Usage;
 use crate::clients::Clients;
 use crate::config::{Config, Repo};
 use crate::git::Git;

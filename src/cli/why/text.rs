@@ -4,10 +4,10 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::explanation::{Explanation, LaterIncident};
-use crate::cli::group::Explained;
 use crate::cli::history::images;
-use crate::cli::screen::Screen;
-use crate::cli::{last_output, releases, untrusted_text};
+use crate::cli::printing::group::Explained;
+use crate::cli::printing::screen::Screen;
+use crate::cli::printing::{last_output, releases, untrusted_text};
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::Reason;
 use crate::decide::way_on::WayOn;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{Catalogue, Entry, Omission};
 use crate::config::diagnostic::Sink;
-use crate::config::stack::Mark;
+use crate::config::sections::stack::Mark;
 use crate::config::value::ValueError;
 use crate::config::{Config, Diagnostic, Loaded, PlaceKind, places};
 use crate::problem::Cause;

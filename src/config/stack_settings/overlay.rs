@@ -7,10 +7,11 @@ use super::{Block, KEY};
 use crate::config::diagnostic::Sink;
 use crate::config::json::Node;
 use crate::config::read::{Found, Reader};
-use crate::config::snapshot::Wanted;
+use crate::config::sections::policy;
+use crate::config::sections::snapshot::Wanted;
 use crate::config::unknown_keys::join;
 use crate::config::value::{ValueError, name, window};
-use crate::config::{EffectivePolicy, HttpUrl, Service, policy};
+use crate::config::{EffectivePolicy, HttpUrl, Service};
 use crate::decide;
 
 /// The longest time that a commit may set.
@@ -147,7 +148,7 @@ fn read_checks(reader: &mut Reader, service: &mut Service) {
             )
         };
         if let Some(common) =
-            reader.check(&found, decide::window::common(windows, &own).ok_or_else(apart))
+            reader.check(&found, decide::timing::window::common(windows, &own).ok_or_else(apart))
         {
             *windows = common;
         }

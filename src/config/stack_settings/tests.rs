@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::config::fields::FIELDS;
 use crate::config::{Heal, parse};
-use crate::decide::window::{Opening, opening};
+use crate::decide::timing::window::{Opening, opening};
 
 fn service(defaults: &Value, mut entry: Value) -> Service {
     (entry["name"], entry["compose_files"]) = (json!("shop"), json!("compose.yaml"));

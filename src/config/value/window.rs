@@ -1,6 +1,6 @@
-//! Change windows in the configuration. [`crate::decide::window`] parses them; this adds the hint.
+//! Change windows in the configuration. [`crate::decide::timing::window`] parses them; this adds the hint.
 
-pub use crate::decide::window::Window;
+pub use crate::decide::timing::window::Window;
 
 use crate::config::value::ValueError;
 

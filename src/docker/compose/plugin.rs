@@ -35,7 +35,7 @@ pub(super) fn find(config_dir: &Path) -> Result<PathBuf, Problem> {
     // Compose runs other plugins and the helpers that config.json names. This comes first: a
     // config.json that is not trusted names no folders.
     check_trust(&config_dir.join("config.json"))?;
-    let Some(program) = there.iter().find(|path| sys::fs::is_executable(path)) else {
+    let Some(program) = there.iter().find(|path| sys::disk::fs::is_executable(path)) else {
         return Err(not_usable(there.first(), &dirs, &own));
     };
     std::iter::once(program).chain(&configured).try_for_each(|path| check_trust(path))?;

@@ -1,6 +1,16 @@
 //! Lists and inspects containers, and makes the changes that compose does not. Removing a container
 //! never removes its volumes.
 
+pub(super) mod archive;
+pub(super) mod exec;
+pub(super) mod hooks;
+pub(super) mod idle;
+pub(super) mod logs;
+pub(super) mod outgoing;
+pub(super) mod shown;
+pub(super) mod stats;
+pub(super) mod written;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,13 +19,13 @@ use serde_json::json;
 
 use super::client::Engine;
 use super::error::EngineError;
-use super::hooks::{HOOK, is_hook};
-use super::outgoing::Outgoing;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
 use crate::sys::container;
 use crate::sys::net::http::{Method, escape};
 use crate::sys::net::ports::Port;
+use hooks::{HOOK, is_hook};
+use outgoing::Outgoing;
 
 /// Set on every container of a compose project.
 pub(super) const PROJECT: &str = "com.docker.compose.project";

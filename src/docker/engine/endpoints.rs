@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::client::Engine;
+use super::containers::outgoing::usual_name;
 use super::error::EngineError;
-use super::outgoing::usual_name;
 use super::types::Container;
 use crate::docker::temporary_name::real_name;
 use crate::sys::net::http::escape;

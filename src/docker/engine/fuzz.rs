@@ -4,9 +4,9 @@
 use serde::de::DeserializeOwned;
 
 use super::client::parse_version;
+use super::containers::logs::unframed;
 use super::distribution::read_answer;
 use super::events::{event, parse_events};
-use super::logs::unframed;
 use super::pull::Layers;
 use super::types::{Container, Image, Info, Inspected, NetworkInspected, Platform};
 use super::wire;
@@ -37,7 +37,11 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "engine-stream",
-        sources: &["docker/engine/events.rs", "docker/engine/logs.rs", "docker/engine/pull.rs"],
+        sources: &[
+            "docker/engine/events.rs",
+            "docker/engine/containers/logs.rs",
+            "docker/engine/pull.rs",
+        ],
         words: &[
             "\"errorDetail\"",
             "\"progressDetail\"",

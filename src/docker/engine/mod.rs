@@ -1,7 +1,6 @@
 //! The docker engine, over its Unix socket. It reads containers, images and networks, and carries
 //! out the few changes that compose does not; it decides nothing and never changes a volume.
 
-mod archive;
 mod client;
 mod containers;
 mod convert;
@@ -9,41 +8,34 @@ mod distribution;
 mod endpoints;
 mod error;
 mod events;
-mod exec;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod hooks;
-mod idle;
 mod image_folder;
-mod logs;
-mod outgoing;
 mod pull;
 mod resources;
-mod shown;
-mod stats;
 mod subscription;
 mod types;
 mod view;
 mod visits;
 mod wire;
-mod written;
 
-pub(crate) use archive::ContainerFile;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
+pub(crate) use containers::archive::ContainerFile;
+pub(crate) use containers::exec::{ExecId, exec_exit_code, start_exec};
+pub(crate) use containers::hooks::{Aliases, HOOK, NewHook, has_begun};
+pub(crate) use containers::idle::{create_stand_in, is_stand_in};
+pub use containers::logs::{LogTail, log_tail};
+pub(crate) use containers::outgoing::{Outgoing, usual_name};
+pub(crate) use containers::shown::Shown;
+pub(crate) use containers::stats::usage;
+pub(crate) use containers::written::written_paths;
 pub(crate) use distribution::DigestLookup;
 pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{Ending, ending, has_start_event, past_runs, signal_times, thaw_times};
-pub(crate) use exec::{ExecId, exec_exit_code, start_exec};
-pub(crate) use hooks::{Aliases, HOOK, NewHook, has_begun};
-pub(crate) use idle::{create_stand_in, is_stand_in};
-pub use logs::{LogTail, log_tail};
-pub(crate) use outgoing::{Outgoing, usual_name};
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use resources::ImageOrigin;
-pub(crate) use shown::Shown;
-pub(crate) use stats::usage;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
     AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,
@@ -54,7 +46,6 @@ pub(crate) use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
 pub(crate) use visits::{Visit, visits};
-pub(crate) use written::written_paths;
 
 #[cfg(test)]
 mod tests;

@@ -230,7 +230,7 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`]; a name in use is a conflict.
     pub fn retain_image(&self, image: &Image, name: &str) -> Result<(), EngineError> {
-        super::idle::create_holder(self, image, name)
+        super::containers::idle::create_holder(self, image, name)
     }
 
     /// Gives an image a name, which another image loses.

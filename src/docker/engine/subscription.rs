@@ -11,8 +11,8 @@ use super::error::EngineError;
 use super::events::{SERVICE, parse_events};
 use super::types::{ContainerId, State};
 use super::wire;
-use crate::decide::debounce::{Lifecycle, ReplicaKey};
 use crate::decide::plan::ServiceKey;
+use crate::decide::timing::debounce::{Lifecycle, ReplicaKey};
 use crate::sys::net::http::{HttpError, OpenConnection};
 
 /// An event of a container that belongs to a compose service.

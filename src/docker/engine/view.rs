@@ -19,7 +19,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::client::Engine;
-use super::hooks::NewHook;
+use super::containers::hooks::NewHook;
 use super::types::ContainerId;
 use crate::sys::disk::temp::TempDir;
 use crate::sys::disk::trust::temp_dir;

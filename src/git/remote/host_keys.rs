@@ -53,7 +53,7 @@ impl SshServer<'_> {
     /// # Errors
     /// Fails if ssh-keygen cannot be run.
     pub fn known_keys(&self, exec: &dyn Exec) -> Result<Vec<HostKey>, Problem> {
-        self.keys_of_file(&sys::trust::home().join(".ssh/known_hosts"), exec)
+        self.keys_of_file(&sys::disk::trust::home().join(".ssh/known_hosts"), exec)
     }
 
     /// The same of any known-hosts file.

@@ -19,8 +19,8 @@ pub(in crate::git) struct SignatureDir<'g> {
 impl<'g> SignatureDir<'g> {
     /// Creates an empty folder.
     pub(in crate::git) fn create(git: &'g Git<'g>) -> Result<SignatureDir<'g>, Problem> {
-        let dir =
-            TempDir::create_in(&sys::trust::temp_dir()).map_err(|cause| cannot_write(&cause))?;
+        let dir = TempDir::create_in(&sys::disk::trust::temp_dir())
+            .map_err(|cause| cannot_write(&cause))?;
         Ok(SignatureDir { git, dir })
     }
 
@@ -66,7 +66,7 @@ fn cannot_write(cause: &io::Error) -> Problem {
     Problem::setup(
         Cause::TempDir,
         format!("cannot make temporary files: {cause}"),
-        format!("make {} writable, with some room on it", sys::trust::temp_dir().display()),
+        format!("make {} writable, with some room on it", sys::disk::trust::temp_dir().display()),
     )
 }
 

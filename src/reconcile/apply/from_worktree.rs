@@ -14,11 +14,11 @@ use crate::docker::engine::State;
 use crate::git;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::local_image::{is_here, local_id};
+use crate::reconcile::observe::images::local_image::{is_here, local_id};
 use crate::reconcile::preflight::is_own;
 use crate::stacks::model::complete::complete;
-use crate::stacks::model::mounts::writable;
-use crate::stacks::model::private_paths::refuse_private;
+use crate::stacks::model::storage::mounts::writable;
+use crate::stacks::model::storage::private_paths::refuse_private;
 use crate::stacks::model::{Model, variables};
 use crate::stacks::resolve::spec::{DEADLINE, env_files};
 use crate::stacks::stack::Stack;
@@ -224,7 +224,7 @@ fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
         }
     }
     !written.iter().any(|folder| inputs.iter().any(|input| input.starts_with(folder)))
-        && git::worktree_hash::matches(apply.git, &read).unwrap_or(false)
+        && git::worktree::worktree_hash::matches(apply.git, &read).unwrap_or(false)
 }
 
 /// Returns true if compose resolves `scope` to the planned definitions of the named services.

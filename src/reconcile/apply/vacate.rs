@@ -11,7 +11,7 @@ use crate::docker::engine::{Container, State, create_stand_in, is_stand_in};
 use crate::docker::temporary_name::{real_name, temporary_name};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::KILLED;
-use crate::stacks::model::data::is_anonymous;
+use crate::stacks::model::storage::data::is_anonymous;
 use crate::stacks::model::{STOP_GRACE, stop_grace};
 use crate::state::Record;
 

@@ -21,7 +21,7 @@ use crate::reconcile::observe::hooks;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
-use crate::stacks::model::addresses::fixes_an_address;
+use crate::stacks::model::network::addresses::fixes_an_address;
 use crate::wait::{Halt, Resumable};
 
 /// The compose services of one wave with their actions. One without an action is only verified.

@@ -8,7 +8,7 @@ use crate::decide::plan::ServiceKey;
 use crate::git::objects::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::stacks::model::data::{Data, is_anonymous, writes, written_by};
+use crate::stacks::model::storage::data::{Data, is_anonymous, writes, written_by};
 use crate::stacks::stack::Stack;
 use crate::sys::disk::folders;
 use crate::sys::disk::fs::real;

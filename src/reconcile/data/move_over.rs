@@ -13,7 +13,7 @@ use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
-use crate::stacks::model::binds::binds_of;
+use crate::stacks::model::storage::binds::binds_of;
 use crate::stacks::stack::Stacks;
 use crate::state::record::move_over::{MoveOver, VacantPlace};
 use crate::state::{Record, ServiceRecord};

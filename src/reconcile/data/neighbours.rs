@@ -16,7 +16,7 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::{provider_of, siblings, socket_mounts};
-use crate::stacks::model::data::{Data, mounted_by, written};
+use crate::stacks::model::storage::data::{Data, mounted_by, written};
 use crate::sys::net::ports::inside::listens_on_loopback;
 
 /// The containers of the host, as far as a run knows of them.

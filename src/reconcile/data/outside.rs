@@ -16,7 +16,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::without_var;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::data::written_by;
+use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 

@@ -12,7 +12,7 @@ use crate::git::Git;
 use crate::problem::Problem;
 use crate::stacks::model::Model;
 use crate::stacks::model::build::{BuildContext, Section};
-use crate::stacks::model::data::Data;
+use crate::stacks::model::storage::data::Data;
 use crate::stacks::stack::Stack;
 use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
 use crate::state::DataRecord;

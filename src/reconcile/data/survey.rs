@@ -15,7 +15,7 @@ use crate::decide::plan::{Desired, ServiceKey};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
-use crate::stacks::model::data::Data;
+use crate::stacks::model::storage::data::Data;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::containment::not_allowed;
 use crate::state::{CopyStage, DataRecord};

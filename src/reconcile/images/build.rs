@@ -16,7 +16,7 @@ use crate::docker::engine::{ContainerId, ImageId};
 use crate::problem::foreign::build::{last_container, last_lines};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::observe::images::local_image::local_id;
 use crate::reconcile::report::PROGRESS_LOG;
 use crate::secrets::hide;
 use crate::stacks::resolve::Resolver;

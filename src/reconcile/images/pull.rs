@@ -14,7 +14,7 @@ use crate::decide::answers::Phase;
 use crate::docker::engine::{ImageId, ImagePull, PullProgress};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::local_image::{is_here, local_id, suits};
+use crate::reconcile::observe::images::local_image::{is_here, local_id, suits};
 use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The pulls of one run.

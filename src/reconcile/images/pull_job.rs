@@ -6,7 +6,7 @@ use crate::decide::plan::{ImageFact, Policy, Registry};
 use crate::docker::engine::WAITING_TAGS;
 use crate::docker::reference::{Named, Reference, listed};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::observe::images::local_image::parse;
 use crate::sys::sha256::sha256;
 
 /// The name of the image that waits for a tag. Like the tag, it belongs to the whole host.

@@ -13,7 +13,7 @@ use crate::docker::reference::listed;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::{is_here, local_id};
+use crate::reconcile::observe::images::local_image::{is_here, local_id};
 use crate::state::{Images, PulledTag, Record, ServiceLock};
 
 /// Enters the result of a pull under the private name into the record.

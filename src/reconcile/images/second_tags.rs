@@ -11,8 +11,8 @@ use crate::config::{Mode, Service};
 use crate::docker::engine::{ImageId, SECOND_TAGS};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::{is_here, parse};
-use crate::reconcile::observe::origin::looks_made_here;
+use crate::reconcile::observe::images::local_image::{is_here, parse};
+use crate::reconcile::observe::images::origin::looks_made_here;
 use crate::state::{Record, StateDir};
 use crate::sys::sha256::sha256;
 

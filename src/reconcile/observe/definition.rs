@@ -13,7 +13,8 @@ use crate::docker::engine::{Container, Shown};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::model::privileges::paths;
-use crate::stacks::model::{given_files, likeness, opened, variables};
+use crate::stacks::model::storage::{given_files, opened};
+use crate::stacks::model::{likeness, variables};
 use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::{Record, ServiceRecord};
 

@@ -1,13 +1,15 @@
 //! Asks the engine how the containers of all services fare now. A host on which all is well takes one list of
 //! containers and one of volumes. Changes nothing, and stores nothing.
 
+pub mod checks;
+pub mod crash_loop;
+pub mod examination;
+
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::checks::waiver_of;
-use super::examination::{Depth, as_listed, examine};
 use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use crate::clients::Clients;
 use crate::config::Config;
@@ -18,6 +20,8 @@ use crate::docker::temporary_name::is_temporary;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::state::{Record, StateDir};
+use checks::waiver_of;
+use examination::{Depth, as_listed, examine};
 
 /// Looks at the services of this host. One whose record cannot be read is left out.
 ///

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use super::local_image::parse;
+use super::images::local_image::parse;
 use crate::config::Service;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, Engine, HOOK, State};

@@ -1,12 +1,14 @@
 //! Finds the local image of each reference, and compares it with the registry and with the platform
 //! that it is wanted for.
 
+pub mod aging;
+pub mod builds;
+pub mod local_image;
+pub mod origin;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::aging::Aging;
-use super::local_image::{claims_of, is_here, parse, platform_of, suits};
-use super::origin::{self, Origin};
 use crate::clients::Clients;
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
@@ -17,6 +19,9 @@ use crate::docker::reference::{Named, Reference};
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::state::Record;
+use aging::Aging;
+use local_image::{claims_of, is_here, parse, platform_of, suits};
+use origin::Origin;
 
 /// The look at the images of one service.
 pub(super) struct ImageSurvey<'a> {

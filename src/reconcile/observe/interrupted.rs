@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::decide::plan::{Definition, ServiceKey};
 use crate::docker::engine::Container;
 use crate::docker::temporary_name::is_temporary;
-use crate::stacks::model::opened;
+use crate::stacks::model::storage::opened;
 use crate::state::{Record, ServiceRecord};
 
 /// Returns the record with the goals of the attempts that took effect, and their compose services.

@@ -12,8 +12,8 @@ use crate::decide::plan::{
 };
 use crate::docker::engine;
 use crate::problem::Problem;
-use crate::stacks::model::data::is_anonymous;
-use crate::stacks::model::mounts::clean;
+use crate::stacks::model::storage::data::is_anonymous;
+use crate::stacks::model::storage::mounts::clean;
 use crate::state::Record;
 use crate::sys::disk::fs::real;
 
@@ -123,7 +123,7 @@ mod tests {
     use super::{is_anonymous, observed, real};
     use crate::decide::plan::MountSource;
     use crate::docker::engine;
-    use crate::stacks::model::mounts::clean;
+    use crate::stacks::model::storage::mounts::clean;
 
     #[test]
     fn mounts_that_may_hold_data_are_found() {

@@ -11,7 +11,7 @@ use crate::config::{Config, Service};
 use crate::docker::compose::{Compose, Scope};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::tags::tag;
-use crate::reconcile::observe::local_image::local_id;
+use crate::reconcile::observe::images::local_image::local_id;
 use crate::stacks::model::{Model, variables};
 use crate::stacks::resolve::env_command::env_of;
 use crate::stacks::resolve::env_file::Env;
@@ -89,7 +89,7 @@ impl ByHand {
             services: &config.services,
             ceded: &choice.ceded,
         };
-        let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+        let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
         let resolver =
             Resolver::new(&git, None, revision, &compose, temp, config.state_dir.clone());
         let env = env_of(service, &resolver, clients)?;

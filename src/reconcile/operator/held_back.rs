@@ -12,7 +12,7 @@ use crate::clients::Clients;
 use crate::config::{Mode, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
-use crate::reconcile::observe::local_image::{fixed_name, local_id};
+use crate::reconcile::observe::images::local_image::{fixed_name, local_id};
 use crate::stacks::model::Model;
 use crate::stacks::stack::recorded::overlay;
 use crate::state::{Record, ServiceRecord};

@@ -55,7 +55,7 @@ impl<'a> PushIntake<'a> {
     ) -> Result<PushIntake<'a>, Problem> {
         let format = ObjectFormat::of_id(id);
         let intake = PushIntake::open_or_create(clients, config, format)?;
-        git::blank::adapt(&intake.git, format)?;
+        git::push::blank::adapt(&intake.git, format)?;
         Ok(intake)
     }
 
@@ -74,7 +74,12 @@ impl<'a> PushIntake<'a> {
                         Some(PushFollow::Both | PushFollow::Branch)
                     ) =>
             {
-                git::blank::create_with(format, &config.repo.dir, deadline, clients.exec.as_ref())?;
+                git::push::blank::create_with(
+                    format,
+                    &config.repo.dir,
+                    deadline,
+                    clients.exec.as_ref(),
+                )?;
                 open(clients, config, deadline)?
             }
             opened => opened?,
@@ -168,7 +173,7 @@ impl<'a> PushIntake<'a> {
         let config = self.request.config;
         match target::position(config, &self.git) {
             Err(problem) if problem.cause == Cause::NothingCommitted => {
-                git::blank::start_branch(&self.git, &config.repo.branch)?;
+                git::push::blank::start_branch(&self.git, &config.repo.branch)?;
                 target::position(config, &self.git)
             }
             read => read,
@@ -180,7 +185,7 @@ impl<'a> PushIntake<'a> {
     fn fetch(&self, position: &TreePosition) -> bool {
         let (repo, known) = (&self.request.config.repo, position.upstream.as_ref());
         let git = self.git.clone().within(REMOTE_TIMEOUT);
-        let fetched = git::fetch::if_changed(&git, &repo.remote, &repo.branch, known);
+        let fetched = git::remote::fetch::if_changed(&git, &repo.remote, &repo.branch, known);
         if let Err(problem) = &fetched {
             log::warn!("taking the push without a fetch: {}", problem.message);
         }
@@ -196,7 +201,7 @@ impl<'a> PushIntake<'a> {
     ) -> Result<(PushedCommit, TargetChoice), Problem> {
         let (config, git, id) = (self.request.config, &pack.reader, &pack.commit.id);
         let previous = pushed::load(&self.state)?;
-        let head = (!git::blank::is_blank(&position.head)).then(|| position.head.id.clone());
+        let head = (!git::push::blank::is_blank(&position.head)).then(|| position.head.id.clone());
         let accepted = head.map(|head| commits::accepted(&self.state).unwrap_or(head));
         if let Some(signers) = &config.repo.allowed_signers {
             AllowedSigners::read(signers, git)?.verify(git, id)?;
@@ -242,7 +247,7 @@ impl<'a> PushIntake<'a> {
         if self.check_growth(all.fold(0, u64::saturating_add)).is_ok() {
             return Ok(());
         }
-        let present = git::tree::list(&self.git, &position.head.tree)?;
+        let present = git::objects::tree::list(&self.git, &position.head.tree)?;
         let mut growth = 0_u64;
         for entry in listing.entries() {
             if present.entry(entry.path).is_none_or(|old| old.oid != entry.oid) {

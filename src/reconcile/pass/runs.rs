@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::Service;
-use crate::decide::scheduler::PARKED_MAX;
+use crate::decide::timing::scheduler::PARKED_MAX;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, PROGRESS_LOG, ServiceReport};

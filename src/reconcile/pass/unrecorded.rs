@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::stacks::model::Model;
-use crate::stacks::model::mounts::writable;
+use crate::stacks::model::storage::mounts::writable;
 use crate::stacks::source::worktree::Worktree;
 use crate::stacks::stack::working_tree::in_working_tree;
 

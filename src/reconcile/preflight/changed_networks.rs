@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::addresses;
+use super::claims::addresses;
 use super::lookup::{Blocked, Preflight};
 use super::networks::{belongs_to, check_subnet};
 use crate::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};

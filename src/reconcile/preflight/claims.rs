@@ -1,14 +1,20 @@
 //! Resources that only one container can have at a time, as containers have them and as definitions
 //! ask for them. Changes nothing.
 
+pub(super) mod addresses;
+pub(super) mod holders;
+pub(super) mod names;
+pub(super) mod ports;
+pub mod writers;
+
 use std::fmt;
 
 use serde_json::Value;
 
 use crate::docker::engine::Container;
-use crate::stacks::model::addresses::{Address, fixed};
-use crate::stacks::model::data::{Data, reaches, written_by};
-use crate::stacks::model::ports::wanted;
+use crate::stacks::model::network::addresses::{Address, fixed};
+use crate::stacks::model::network::ports::wanted;
+use crate::stacks::model::storage::data::{Data, reaches, written_by};
 use crate::stacks::model::variables::plain;
 use crate::stacks::model::{Model, referred};
 use crate::sys::net::ports::Port;
@@ -162,7 +168,7 @@ mod tests {
 
     use super::{Claim, keeps, may_get};
     use crate::stacks::model::Model;
-    use crate::stacks::model::addresses::Address;
+    use crate::stacks::model::network::addresses::Address;
 
     #[test]
     fn a_released_address_is_detected() {

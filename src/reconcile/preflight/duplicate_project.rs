@@ -1,13 +1,13 @@
 //! Detects a stack that already runs under another project name, or in a swarm. A second copy would
 //! write the same data.
 
-use super::holders::mounting;
+use super::claims::holders::mounting;
 use super::lookup::{Candidate, Preflight};
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::State;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem};
-use crate::stacks::model::data::{writes, written_by};
+use crate::stacks::model::storage::data::{writes, written_by};
 
 /// Reports a container of an undeclared project that has the candidate's service name and writes
 /// all its data. Applies only to a compose service that is created for the first time.

@@ -6,7 +6,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::risks::Sensitive;
+use crate::config::checks::risks::Sensitive;
 use crate::decide::closure::closure;
 use crate::decide::plan::{Desired, ServiceKey, exposing};
 use crate::decide::way_on::WayOn;

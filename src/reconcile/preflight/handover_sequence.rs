@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::writers::written_in;
+use super::claims::writers::written_in;
 use super::{Blocked, Claim, claimed, keeps, may_get};
 use crate::decide::closure::closure;
 use crate::decide::needs::{Edge, Graph};

@@ -4,7 +4,7 @@ use super::lookup::{Candidate, Preflight};
 use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::parse;
+use crate::reconcile::observe::images::local_image::parse;
 use crate::sys;
 
 /// Reports an invalid image name, or a missing image that will not be pulled.

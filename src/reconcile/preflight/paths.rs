@@ -7,7 +7,8 @@ use serde_json::Value;
 use super::lookup::{Candidate, Preflight};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::devices::device_sources;
-use crate::stacks::model::{inside, opened, referred};
+use crate::stacks::model::storage::opened;
+use crate::stacks::model::{inside, referred};
 use crate::sys::disk::host_path::may_exist;
 
 /// Reports the first missing device or path.

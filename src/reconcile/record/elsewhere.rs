@@ -6,9 +6,10 @@ use crate::decide::plan::{ContainerState, Definition, DesiredService, MountSourc
 use crate::maps::IntoMap;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::elsewhere::without_links;
-use crate::stacks::model::data::is_anonymous;
-use crate::stacks::model::mounts::clean;
-use crate::stacks::model::{Model, opened};
+use crate::stacks::model::Model;
+use crate::stacks::model::storage::data::is_anonymous;
+use crate::stacks::model::storage::mounts::clean;
+use crate::stacks::model::storage::opened;
 use crate::state::ServiceRecord;
 
 /// Records the place of a compose service's containers, if it is none of our `directories`.

@@ -14,7 +14,7 @@ use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Trouble};
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::local_image::claims_of;
+use crate::reconcile::observe::images::local_image::claims_of;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;

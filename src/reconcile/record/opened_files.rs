@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::clients::Clients;
 use crate::reconcile::context::Context;
-use crate::stacks::model::opened;
+use crate::stacks::model::storage::opened;
 use crate::stacks::stack::Stacks;
 use crate::state::{Record, StateDir, releases};
 use crate::sys::disk::files::Files;

@@ -2,7 +2,7 @@
 
 use crate::clients::Clients;
 use crate::config::Config;
-use crate::decide::scheduler::Trigger;
+use crate::decide::timing::scheduler::Trigger;
 use crate::events::{self, Event, RunEvent};
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::report::{Outcome, Report};

@@ -10,7 +10,7 @@ use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, listeners};
 use crate::reconcile::verify::ports::{OwedPorts, Version};
-use crate::stacks::model::routes::Routes;
+use crate::stacks::model::network::routes::Routes;
 use crate::stacks::stack::declared;
 use crate::state::{Listened, Record, ServiceRecord, releases};
 use crate::sys::container::{self, Namespace};

@@ -14,7 +14,7 @@ use super::rollback::probation;
 use super::scope::RunScope;
 use super::targets::{Target, settings};
 use crate::config::Service;
-use crate::config::risks::MOUNT_LESS;
+use crate::config::checks::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;

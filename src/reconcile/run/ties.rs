@@ -15,12 +15,12 @@ use crate::decide::version::{VersionChange, name_and_tag};
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::observe::local_image::claims_of;
+use crate::reconcile::observe::images::local_image::claims_of;
 use crate::reconcile::observe::{Observation, mounts};
-use crate::reconcile::preflight::writers::written_in;
-use crate::stacks::model::data::{mounted_by, written_by};
-use crate::stacks::model::hosts::HostNames;
+use crate::reconcile::preflight::claims::writers::written_in;
+use crate::stacks::model::network::hosts::HostNames;
 use crate::stacks::model::sharing;
+use crate::stacks::model::storage::data::{mounted_by, written_by};
 use crate::state::ServiceRecord;
 
 /// A compose service before and after a change. An empty record stands for its absence.

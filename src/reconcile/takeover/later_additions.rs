@@ -12,7 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::sharing::shared;
 use crate::stacks::model::Model;
-use crate::stacks::model::data::{is_anonymous, reaches, written_by};
+use crate::stacks::model::storage::data::{is_anonymous, reaches, written_by};
 use crate::stacks::stack::Stack;
 use crate::state::containers::stopped_orphans;
 use crate::state::{OrderStage, Record};

@@ -9,9 +9,10 @@ use serde_json::Value;
 use super::origin::{Origin, Unrecorded};
 use crate::docker::engine::Inspected;
 use crate::problem::foreign::decrypt::{ciphertexts, is_metadata};
-use crate::stacks::model::ports::published;
+use crate::stacks::model::network::ports::published;
+use crate::stacks::model::storage::opened;
 use crate::stacks::model::variables::plain;
-use crate::stacks::model::{likeness, opened, values};
+use crate::stacks::model::{likeness, values};
 
 /// Returns true if `origin` declares the compose service, and neither the containers' settings nor their
 /// list of compose files contradicts it.

@@ -17,7 +17,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::Problem;
-use crate::stacks::model::data::written_by;
+use crate::stacks::model::storage::data::written_by;
 use crate::sys::net::ports::peers::called;
 
 /// The time for which a neighbour must be idle.

@@ -22,11 +22,11 @@ use crate::docker::engine::{Container, Inspected, RestartPolicy, State, signal_t
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
-use crate::reconcile::observe::checks::overlook;
 use crate::reconcile::observe::condition::was_stopped;
-use crate::reconcile::observe::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::reconcile::observe::health::checks::overlook;
+use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::data::written_by;
+use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
 use crate::state::containers::conduct::Checks;
 use crate::sys::net::ports::inside::listens;

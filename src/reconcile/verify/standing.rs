@@ -8,8 +8,8 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected};
 use crate::reconcile::observe::listeners::{provider_of, socket_mounts, without_var};
 use crate::reconcile::observe::mounted_text::mounted_text;
-use crate::stacks::model::data::{mounted, written_by};
-use crate::stacks::model::hosts::HostNames;
+use crate::stacks::model::network::hosts::HostNames;
+use crate::stacks::model::storage::data::{mounted, written_by};
 use crate::state::StateDir;
 use crate::state::containers::conduct::Endpoints;
 

@@ -17,7 +17,7 @@ use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::condition::was_stopped;
-use crate::reconcile::observe::crash_loop::exits;
+use crate::reconcile::observe::health::crash_loop::exits;
 use crate::sys::process::processes;
 
 /// The longest wait for one more health check of a healthy container.

@@ -15,7 +15,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::condition::was_stopped;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::hosts::HostNames;
+use crate::stacks::model::network::hosts::HostNames;
 use crate::state::runs::compared::Compared;
 use crate::state::runs::running_change::RunningChange;
 use crate::state::{Record, StateDir};

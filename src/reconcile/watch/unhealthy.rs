@@ -13,7 +13,7 @@ use crate::docker::engine::{Container, Inspected, log_tail};
 use crate::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Problem, STAYS_UNHEALTHY};
-use crate::reconcile::observe::examination::as_listed;
+use crate::reconcile::observe::health::examination::as_listed;
 use crate::reconcile::observe::last_output::evidence;
 use crate::secrets::{self, SecretScope};
 use crate::stacks::stack::secrets::of_cache;

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::mounts::clean;
+use super::network::{addresses, hosts};
+use super::storage::mounts::clean;
 use super::variables::plain;
-use super::{Model, addresses, hosts, sharing};
+use super::{Model, sharing};
 use crate::config::DataSharing;
 use crate::decide::plan::{Parent, Shared};
 use crate::docker::engine::Image;

@@ -142,7 +142,7 @@ pub fn as_before(definition: &Value) -> [Value; 2] {
 /// values for one name. Dependencies on services of inactive profiles are removed.
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
-    super::opened::substitute(&mut model);
+    super::storage::opened::substitute(&mut model);
     let mut variables = BTreeMap::new();
     for entry in definitions_mut(&mut model) {
         if let Some(Value::String(value)) = entry.remove(VALUE) {

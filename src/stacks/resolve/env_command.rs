@@ -78,7 +78,7 @@ impl EnvPrinter<'_> {
         let mut job = Job::new(self.locate(export, base)?, service.timeouts.script)
             .args(self.words.iter().skip(1))
             .env("PATH", sys::env::search_path())
-            .env("HOME", sys::trust::home())
+            .env("HOME", sys::disk::trust::home())
             .env("LANG", "C.UTF-8")
             .env("RENEW_SERVICE", service.name.as_str())
             .env("RENEW_COMMIT", &resolver.revision.commit.id);
@@ -105,7 +105,7 @@ impl EnvPrinter<'_> {
         if program.starts_with('/') || !program.contains('/') {
             return Ok(program.into());
         }
-        let path = export.links().inside(&sys::path::normal(&base.join(program)))?;
+        let path = export.links().inside(&sys::disk::path::normal(&base.join(program)))?;
         match export.entry(&path.to_string_lossy()) {
             Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
             Some(_) | None => Err(self.failure(

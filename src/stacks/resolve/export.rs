@@ -93,13 +93,14 @@ impl Export {
             return Err(problem.clone());
         }
         let fail = |cause: io::Error| WriteError::from(cause).into_problem(parent);
-        let listing = listing.map_or_else(|| git::tree::shared(git, &target.tree), Ok)?;
+        let listing = listing.map_or_else(|| git::objects::tree::shared(git, &target.tree), Ok)?;
         let space = TempDir::create_in(parent).map_err(fail)?;
         let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());
         let mut links = Links::new(git.top(), &root, space.path());
         Files::OWN.create_dirs(links.placeholders()).map_err(fail)?;
-        let (read, tracked) = overlap(|| links.read(git, &listing), || git::tracked::list(git));
+        let (read, tracked) =
+            overlap(|| links.read(git, &listing), || git::objects::tracked::list(git));
         read?;
         let export = Export {
             commit: target.clone(),

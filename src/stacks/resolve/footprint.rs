@@ -34,9 +34,9 @@ pub fn take(
 /// Hashes what `tree`, with this `listing`, has at the paths of a footprint. The hash is stored, so
 /// its text must not change.
 pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing) -> String {
-    let mut text = git::filtered::attributes_stamp(git).key_text();
+    let mut text = git::worktree::filtered::attributes_stamp(git).key_text();
     if footprint.is_filtered {
-        text += &git::filtered::settings_stamps(git).key_text();
+        text += &git::worktree::filtered::settings_stamps(git).key_text();
     }
     for path in footprint.paths.union(&footprint.whole) {
         let is_whole = footprint.whole.contains(path);

@@ -13,11 +13,12 @@ use crate::docker::dockerfile::Dockerfile;
 use crate::docker::reference::is_same_name;
 use crate::git::Git;
 use crate::problem::Problem;
+use crate::stacks::model::Model;
 use crate::stacks::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
-use crate::stacks::model::opened::Delivery;
-use crate::stacks::model::{Model, opened};
+use crate::stacks::model::storage::opened;
+use crate::stacks::model::storage::opened::Delivery;
 use crate::state::Recipe;
 use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;

@@ -57,7 +57,7 @@ fn compare_all(
     let mut earlier = footprint::all(state).filter(|one| one.tree != *tree).peekable();
     if earlier.peek().is_some() {
         let listing = resolver.revision.listing.clone();
-        let listing = listing.map_or_else(|| git::tree::shared(git, tree), Ok)?;
+        let listing = listing.map_or_else(|| git::objects::tree::shared(git, tree), Ok)?;
         // A mounted folder keeps its id when a submodule in it can no longer be had.
         for one in earlier.filter(|_| listing.is_whole()) {
             if hash(git, &one, tree, &listing) == one.sha256 {

@@ -61,7 +61,7 @@ impl Choices<'_> {
         let paths = self.candidates(target);
         let lists = self.lists(target, &paths)?;
         let ignored = self.ignored_lists(&lists)?;
-        let index = LazyCell::new(|| git::tracked::list(self.git));
+        let index = LazyCell::new(|| git::objects::tracked::list(self.git));
         let mut choices = BTreeMap::new();
         for path in &paths {
             let Some(folder) = self.config.folder(path) else { continue };
@@ -156,7 +156,7 @@ impl Choices<'_> {
         )?;
         // A filter such as git-crypt makes text of these.
         if !binary.is_empty() {
-            for (path, content) in git::filtered::contents(self.git, tree.id, &binary)? {
+            for (path, content) in git::worktree::filtered::contents(self.git, tree.id, &binary)? {
                 match content {
                     Some(content) => by_path.insert(path, items_in(&content)),
                     None => by_path.remove(&path),
@@ -179,7 +179,7 @@ impl Choices<'_> {
         if present.is_empty() || !self.old.predates_choices() {
             return Ok(present.clone());
         }
-        let listing = match git::tree::list(self.git, &self.old.tree) {
+        let listing = match git::objects::tree::list(self.git, &self.old.tree) {
             Ok(listing) => listing,
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             // The earlier tree may be gone for good, as after a new clone.
@@ -228,7 +228,7 @@ pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) ->
     let evidence = EngineEvidence::new(clients, config);
     let repository = LazyCell::new(|| {
         let git = open(clients, config, GIT_DEADLINE).ok()?;
-        Some((git::tracked::list(&git).ok()?, git))
+        Some((git::objects::tracked::list(&git).ok()?, git))
     });
     config.folders_on_disk(&|folder| {
         let mut in_git = folder.as_checked_out(&|_| true);

@@ -20,7 +20,8 @@ pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Tree
     let is_untouched = clean_tree::load(state, &head.id).is_some_and(|clean| {
         fingerprint::take(git, remote, branch, &head, &clean.paths) == clean.fingerprint
     });
-    let is_clean = is_untouched || git::status::settled_commit(git, remote, branch)? == head.id;
+    let is_clean =
+        is_untouched || git::worktree::status::settled_commit(git, remote, branch)? == head.id;
     is_clean.then(|| at(head, branch))
 }
 
@@ -42,8 +43,8 @@ pub fn remember(
     let taken = fingerprint::take(git, remote, branch, commit, &paths);
     // A write during this pause is seen by git, and a later one changes the fingerprint.
     clock.sleep(fingerprint::RESOLUTION);
-    let is_clean = git::position::read(git, remote, branch) == Ok(at(commit.clone(), branch))
-        && git::differences::list(git, commit).is_ok_and(|moves| moves.is_empty())
+    let is_clean = git::worktree::position::read(git, remote, branch) == Ok(at(commit.clone(), branch))
+        && git::worktree::differences::list(git, commit).is_ok_and(|moves| moves.is_empty())
         // Otherwise the paths may be those of another index.
         && fingerprint::take(git, remote, branch, commit, &[]) == own_files;
     let clean = CleanTree { commit: commit.id.clone(), paths, fingerprint: taken };

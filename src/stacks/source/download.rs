@@ -44,7 +44,8 @@ pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Re
     let names = [remote, branch, tip].map(str::to_owned);
     slot.start(move || {
         let (_lock, [remote, branch, tip]) = (lock, names);
-        let fetched = git::fetch::remote_branch(&git.with_exec(exec.as_ref()), &remote, &branch);
+        let fetched =
+            git::remote::fetch::remote_branch(&git.with_exec(exec.as_ref()), &remote, &branch);
         count(&state, &tip, &fetched);
         fetched
     })?;

@@ -104,8 +104,9 @@ pub fn fetch(
             let outcome = tip.and_then(|tip| download(repository.git, &tip));
             return Fetched { outcome, answered: ended, asked };
         }
-        None => repository
-            .with_repair(lock, |git| download(git, &git::fetch::remote_id(git, remote, branch)?)),
+        None => repository.with_repair(lock, |git| {
+            download(git, &git::remote::fetch::remote_id(git, remote, branch)?)
+        }),
     };
     let ended = clients.clock.monotonic();
     match (clients.remote(), &outcome) {

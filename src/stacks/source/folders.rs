@@ -15,7 +15,7 @@ use crate::config::{Config, default_files};
 use crate::docker::engine::Container;
 use crate::git::{self, EntryKind, Git, Listing};
 use crate::problem::{Problem, Trouble};
-use crate::stacks::model::data::{Data, is_anonymous, written_by};
+use crate::stacks::model::storage::data::{Data, is_anonymous, written_by};
 use crate::state::{Record, StateDir};
 use crate::sys::disk::fs::real;
 use crate::sys::disk::lock::Lock;
@@ -92,7 +92,7 @@ impl Folders<'_> {
             Some(listing) => listing.as_ref(),
             None if is_current && choices.are_current() => return evidence.check().map(|()| old),
             None => {
-                listed = git::tree::list(git, &choice.target.tree)?;
+                listed = git::objects::tree::list(git, &choice.target.tree)?;
                 &listed
             }
         };
@@ -157,10 +157,13 @@ impl Folders<'_> {
     /// The folders of the commit that is checked out, if the first target is another.
     fn before_renew(&self) -> Option<Catalogue> {
         let head = &self.choice.position.head;
-        if self.config.discovers() || *head == self.choice.target || git::blank::is_blank(head) {
+        if self.config.discovers()
+            || *head == self.choice.target
+            || git::push::blank::is_blank(head)
+        {
             return None;
         }
-        let listing = git::tree::list(self.git, &head.tree).ok()?;
+        let listing = git::objects::tree::list(self.git, &head.tree).ok()?;
         let tree = Snapshot { id: &head.tree, listing: &listing, links: BTreeMap::new() };
         Some(Catalogue::of_folders(self.stack_folders(&tree)))
     }

@@ -36,7 +36,7 @@ pub fn open<'a>(
     if access == CredentialFiles::default() || git.distrust().is_some() {
         return Ok(git);
     }
-    match git::access::with_credentials(git.clone(), &repo.remote, &access) {
+    match git::remote::access::with_credentials(git.clone(), &repo.remote, &access) {
         Err(problem) if problem.trouble != Trouble::Interrupted => {
             Ok(git.without_credentials(problem))
         }
@@ -85,7 +85,14 @@ fn clone_alone(
         log::info!("cloning {} into {}", redact(url), repo.dir.display());
         let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
         let (access, check) = (access(config), clone_check(config));
-        git::clone::create(&source, &repo.dir, &access, &check, deadline, clients.exec.as_ref())?;
+        git::remote::clone::create(
+            &source,
+            &repo.dir,
+            &access,
+            &check,
+            deadline,
+            clients.exec.as_ref(),
+        )?;
     }
     Ok(())
 }
@@ -144,9 +151,9 @@ pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool 
     }
     // A plan leaves a repository with one blank commit.
     let head = open(clients, config, LOCAL_DEADLINE)
-        .and_then(|git| git::position::read(&git, &repo.remote, &repo.branch));
+        .and_then(|git| git::worktree::position::read(&git, &repo.remote, &repo.branch));
     match head {
-        Ok(position) => position.upstream.is_none() && git::blank::is_blank(&position.head),
+        Ok(position) => position.upstream.is_none() && git::push::blank::is_blank(&position.head),
         Err(problem) => is_missing(&problem) || problem.cause == Cause::NothingCommitted,
     }
 }

@@ -22,7 +22,7 @@ pub fn follows_branch(config: &Config, git: &Git<'_>) -> Result<bool, Problem> {
     }
     let takes_pushes =
         config.push.listen.is_some() || pushed::load(&StateDir::at(&config.state_dir))?.is_some();
-    Ok(!takes_pushes || git::incoming::has_remote(git, &config.repo.remote)?)
+    Ok(!takes_pushes || git::push::incoming::has_remote(git, &config.repo.remote)?)
 }
 
 /// Returns true if the host follows a branch that it has fetched before. Starts no process.
@@ -39,7 +39,9 @@ pub fn preview_branch<'a>(
     git: &Git<'a>,
 ) -> Result<Option<RemotePreview<'a>>, Problem> {
     let Repo { remote, branch, .. } = &config.repo;
-    follows_branch(config, git)?.then(|| git::fetch::preview(git, remote, branch)).transpose()
+    follows_branch(config, git)?
+        .then(|| git::remote::fetch::preview(git, remote, branch))
+        .transpose()
 }
 
 /// Returns the commit to work towards. `tip` is the commit of the remote branch, or else HEAD.

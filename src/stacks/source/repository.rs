@@ -114,9 +114,10 @@ impl Repository<'_> {
         if download.exists() && self.state().lock_download().is_ok_and(|lock| lock.is_some()) {
             self.clean_up_after(&download);
         }
-        if git::partial_checkout::exists(self.git) {
+        if git::worktree::partial_checkout::exists(self.git) {
             let witness = |torn: &[PathBuf]| self.witness(&lock).note(torn);
-            let recover = |git: &Git<'_>| git::partial_checkout::recover_and_tell(git, &witness);
+            let recover =
+                |git: &Git<'_>| git::worktree::partial_checkout::recover_and_tell(git, &witness);
             // If recovery fails, the next move reports the files that are in the way.
             if let Err(problem) = self.with_repair(&lock, recover) {
                 log::debug!("{problem}");

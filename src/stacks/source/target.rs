@@ -102,7 +102,7 @@ pub fn fetch_and_choose(
     let repo = &config.repo;
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
-        || repository.with_repair(lock, |git| git::position::read(git, remote, branch));
+        || repository.with_repair(lock, |git| git::worktree::position::read(git, remote, branch));
     // Proving a tree clean may take a walk over it, and one that has to move is walked anyway.
     let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
     let settled =
@@ -191,7 +191,7 @@ pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &Ta
 /// # Errors
 /// Fails if git fails, or another branch, or none, is checked out.
 pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem> {
-    let position = git::position::read(git, &config.repo.remote, &config.repo.branch)?;
+    let position = git::worktree::position::read(git, &config.repo.remote, &config.repo.branch)?;
     check_branch(git, &position, &config.repo.branch)?;
     Ok(position)
 }
@@ -250,7 +250,8 @@ pub fn choose_commit(
         Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
         listed => listed?,
     };
-    let differences = match known.map_or_else(|| git::differences::list(git, &wanted), Ok) {
+    let differences = match known.map_or_else(|| git::worktree::differences::list(git, &wanted), Ok)
+    {
         Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
     };
@@ -260,7 +261,7 @@ pub fn choose_commit(
     };
     let differences = ceded.adjust(git, differences);
     let moving: Vec<&Move> = differences.iter().collect();
-    if let Err(problem) = git::in_the_way::check(git, &moving, &wanted) {
+    if let Err(problem) = git::worktree::in_the_way::check(git, &moving, &wanted) {
         return refuse(problem);
     }
     let (position, differences) = (position.clone(), Some(Arc::new(differences)));
@@ -372,12 +373,12 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
     };
     let state = StateDir::at(&config.state_dir);
     state.check()?;
-    let position = git::position::read(&git, &config.repo.remote, &config.repo.branch)?;
+    let position = git::worktree::position::read(&git, &config.repo.remote, &config.repo.branch)?;
     let choice = choose(config, &state, &fetched.git, &position, fetched.target.clone(), None)?;
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
-    let moves = incoming != present && git::tracked::list(&git)?.has(Path::new(&path));
+    let moves = incoming != present && git::objects::tracked::list(&git)?.has(Path::new(&path));
     Ok(moves.then_some(incoming))
 }
 

@@ -29,7 +29,7 @@ impl Witness<'_> {
     /// Looks for torn files among the `differences` of a tree on its way between two `commits`.
     pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
         let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
-        match git::torn::among(self.git, differences, commits) {
+        match git::worktree::torn::among(self.git, differences, commits) {
             Ok(torn) => self.note(&torn),
             Err(problem) => log::debug!("{problem}"),
         }

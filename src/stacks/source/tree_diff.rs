@@ -78,7 +78,7 @@ impl TreeDiff<'_> {
             Known::Sorted(known) => known,
             Known::Listed(listed) => self.sort(target, listed)?,
             Known::Nothing | Known::Failed => {
-                let listed = git::differences::list(self.git, target)?;
+                let listed = git::worktree::differences::list(self.git, target)?;
                 self.sort(target, Arc::new(self.choice.ceded.adjust(self.git, listed)))?
             }
         };

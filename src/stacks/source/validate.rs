@@ -25,7 +25,7 @@ pub fn check_commit(
     if commits::head(state).is_some_and(|(id, tree)| id == wanted.id && tree == wanted.tree) {
         return Ok(None);
     }
-    let listing = git::tree::shared(git, &wanted.tree)?;
+    let listing = git::objects::tree::shared(git, &wanted.tree)?;
     refuse_state(&config.state_dir, git.top(), &listing)?;
     Ok(Some(listing))
 }

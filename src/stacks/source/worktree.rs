@@ -311,7 +311,7 @@ impl<'a> Worktree<'a> {
             let _ = self.differences();
         }
         if !large.is_empty() {
-            repository.with_repair(&lock, |git| git::lfs::fill_pointers(git, large))?;
+            repository.with_repair(&lock, |git| git::worktree::lfs::fill_pointers(git, large))?;
         }
         Ok(())
     }
@@ -346,7 +346,7 @@ impl<'a> Worktree<'a> {
             ));
         };
         self.recover_checkout()?;
-        let list = || git::differences::list(self.git, &target);
+        let list = || git::worktree::differences::list(self.git, &target);
         // Another run may just have replaced a file.
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
         // A later pass may have ceded more while this run was parked.
@@ -383,8 +383,13 @@ impl<'a> Worktree<'a> {
         let staying = changes.iter().chain(kept.iter()).filter(|it| it.written.is_some()).collect();
         let moves = Moves { from, target: &target, moving, staying, save_as };
         self.diff().forget();
-        let saved = repository.with_repair(&lock, |git| git::checkout::go_back(git, &moves))?;
-        self.report_saved_work(&lock, git::saved::with_submodules(self.git, saved, save_as), None);
+        let saved =
+            repository.with_repair(&lock, |git| git::worktree::checkout::go_back(git, &moves))?;
+        self.report_saved_work(
+            &lock,
+            git::worktree::saved::with_submodules(self.git, saved, save_as),
+            None,
+        );
         let files = if count == 1 { "file" } else { "files" };
         log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
         let behind = self.diff().get()?;
@@ -394,8 +399,9 @@ impl<'a> Worktree<'a> {
 
     /// Recovers an interrupted checkout by taking the lock, and drops the cached differences.
     fn recover_checkout(&self) -> Result<(), Problem> {
-        if let Some(repository) =
-            self.repository.filter(|repository| git::partial_checkout::exists(repository.git))
+        if let Some(repository) = self
+            .repository
+            .filter(|repository| git::worktree::partial_checkout::exists(repository.git))
         {
             drop(repository.lock()?);
             self.diff().forget();
@@ -420,8 +426,9 @@ impl<'a> Worktree<'a> {
         let target = &self.choice.target;
         let moves =
             Moves { from, target, moving: moving.to_vec(), staying: staying.to_vec(), save_as };
-        let saved = git::checkout::follow(git, &moves).inspect_err(|_| {
-            for SavedWork { tree, reference, .. } in git::saved::with_submodules(git, None, save_as)
+        let saved = git::worktree::checkout::follow(git, &moves).inspect_err(|_| {
+            for SavedWork { tree, reference, .. } in
+                git::worktree::saved::with_submodules(git, None, save_as)
             {
                 log::warn!("local work in {} was put aside as {reference}", tree.display());
             }
@@ -441,7 +448,7 @@ impl<'a> Worktree<'a> {
         if position.head != *target {
             position.before = Some(std::mem::replace(&mut position.head, target.clone()));
         }
-        Ok(git::saved::with_submodules(git, saved, save_as))
+        Ok(git::worktree::saved::with_submodules(git, saved, save_as))
     }
 
     /// Returns the paths that are to move to the target.

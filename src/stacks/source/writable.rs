@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::stacks::model::mounts::writable_by;
+use crate::stacks::model::storage::mounts::writable_by;
 use crate::stacks::model::{Model, inside};
 use crate::state::Record;
 use crate::state::repository::written_files::WrittenFiles;

@@ -49,7 +49,7 @@ pub fn in_working_tree(
     service: &Service,
 ) -> Result<Vec<TreeStack>, Problem> {
     let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
-    let (compose, temp) = (clients.compose()?, sys::trust::temp_dir());
+    let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
     let repository = open(clients, config, service.timeouts.git);
     let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
     let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
@@ -94,7 +94,7 @@ pub(crate) fn host_paths(
     service: &Service,
 ) -> Result<HostPaths, Problem> {
     let (compose, temp, mut paths) =
-        (clients.compose()?, sys::trust::temp_dir(), HostPaths::default());
+        (clients.compose()?, sys::disk::trust::temp_dir(), HostPaths::default());
     for files in &service.stacks {
         let scope =
             scope_in_tree(service, files, &real(&config.repo.dir), service.env_file.clone());
@@ -173,7 +173,7 @@ pub(crate) fn settings_in_working_tree(
                     None => {
                         let (compose, temp, scope) = (
                             clients.compose()?,
-                            sys::trust::temp_dir(),
+                            sys::disk::trust::temp_dir(),
                             scope_in_tree(service, files, &here, None),
                         );
                         let survey = Survey {

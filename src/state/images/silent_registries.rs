@@ -4,7 +4,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::backoff::REGISTRY;
+use crate::decide::timing::backoff::REGISTRY;
 use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;

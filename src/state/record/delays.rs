@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::backoff::HEAL;
 use crate::decide::plan::ServiceKey;
+use crate::decide::timing::backoff::HEAL;
 use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::history::StoredProblem;

@@ -4,7 +4,7 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::backoff::DOWNLOAD;
+use crate::decide::timing::backoff::DOWNLOAD;
 use crate::problem::{Cause, Problem};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;

@@ -62,7 +62,8 @@ impl SavedWorkEntry {
         {
             return true;
         }
-        let text = sys::fs::read_bounded(&self.repository.join("packed-refs"), REFS_BYTES_MAX);
+        let text =
+            sys::disk::fs::read_bounded(&self.repository.join("packed-refs"), REFS_BYTES_MAX);
         let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
         text.lines().any(|line| line.split(' ').nth(1) == Some(&self.reference))
     }

@@ -98,7 +98,7 @@ impl StateDir {
                 trust::check(&path, Owners::Root)
                     .map_err(|distrust| open_to_others(&path, distrust))?;
             }
-            sys::temp::sweep_dead(Files::OWN, &path).map_err(fail)?;
+            sys::disk::temp::sweep_dead(Files::OWN, &path).map_err(fail)?;
         }
         // Inside a working tree it must not show up as work to be committed.
         let ignore = self.root.join(".gitignore");

@@ -47,7 +47,8 @@ mod tests {
 
     use super::StoredKey::{self, Known, Unknown};
     use crate::decide::outcome::Outcome;
-    use crate::decide::supervisor::SupervisedState::{self, Backoff, Running};
+    use crate::decide::timing::supervisor::SupervisedState;
+    use crate::decide::timing::supervisor::SupervisedState::{Backoff, Running};
 
     #[test]
     fn known_and_unknown_names_are_written_as_they_were_read() {

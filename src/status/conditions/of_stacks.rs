@@ -1,7 +1,7 @@
 //! The conditions that follow from what the stacks of a service declare.
 
 use super::circumstances::Circumstances;
-use crate::config::risks;
+use crate::config::checks::risks;
 use crate::decide::way_on::WayOn;
 use crate::problem::Cause;
 use crate::state::history::UncheckedImage;

@@ -6,7 +6,7 @@ use super::markup::{Aside, commit, escape, in_the_past, link, term, with_code, w
 use super::tone::badges;
 use crate::config::Service;
 use crate::decide::plan::Reason;
-use crate::decide::window::{Opening, opening};
+use crate::decide::timing::window::{Opening, opening};
 use crate::state::DataCopy;
 use crate::state::StoredKey::Known;
 use crate::state::history::{ContainerEvidence, HistoryEntry, PastAction};

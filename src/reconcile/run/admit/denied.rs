@@ -13,7 +13,7 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::written_files;
+use crate::reconcile::run::targets::files::written_files;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
 use crate::text::sanitize::shell_word;

@@ -12,7 +12,7 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::opened::path_of;
+use crate::stacks::model::storage::opened::path_of;
 use crate::stacks::stack::{Stack, declared};
 
 /// Finds the `actions` that would create the first containers in a new folder, if one of them lacks such a file.

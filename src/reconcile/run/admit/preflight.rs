@@ -16,7 +16,7 @@ use crate::reconcile::run::images::pull_jobs;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::stack_files::KeptFiles;
+use crate::reconcile::run::targets::files::stack_files::KeptFiles;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::Stack;
 use crate::stacks::stack::containment::not_allowed;

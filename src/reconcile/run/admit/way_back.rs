@@ -13,7 +13,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::data::obstacles::check_users;
 use crate::reconcile::data::users::Users;
-use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::data_back;

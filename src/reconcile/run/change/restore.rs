@@ -16,7 +16,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::copies::data_record;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::stacks::model::data::{mounted_by, written_at, written_by};
+use crate::stacks::model::storage::data::{mounted_by, written_at, written_by};
 use crate::stacks::source::target::position;
 use crate::state::repository::commits;
 use crate::state::{CopyStage, OrderStage, Record};

@@ -6,7 +6,7 @@ use crate::problem::Problem;
 use crate::reconcile::images::{pulled_tags, tags};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::tags::{MoveKind, TagMove, moved_by_others, moves};
+use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
 /// Puts each tag on the image that is in force once the `actions` are taken.

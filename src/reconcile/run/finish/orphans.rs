@@ -11,7 +11,7 @@ use crate::reconcile::record::publish;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::data::is_anonymous;
+use crate::stacks::model::storage::data::is_anonymous;
 use crate::state::Record;
 use crate::state::containers::stopped_orphans;
 use crate::state::containers::stopped_orphans::Stage;

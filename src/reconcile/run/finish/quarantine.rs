@@ -1,14 +1,14 @@
 //! Brings the quarantine up to date with what a run has learned: from the changes that went ahead beside a
 //! failed image, and from an old version that did no better.
 
-use crate::decide::backoff::CHANGE;
 use crate::decide::in_force::Decision;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::timing::backoff::CHANGE;
 use crate::problem::Cause;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::start_outage;
+use crate::reconcile::run::targets::images::start_outage;
 use crate::state::{Quarantine, Record, ServiceRecord};
 
 /// Gives a target that the engine could not start a later try, if the old version has not started either.

@@ -9,7 +9,7 @@ use crate::reconcile::report::Questions;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::written_files;
+use crate::reconcile::run::targets::files::written_files;
 use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::record::pending::PendingChange;

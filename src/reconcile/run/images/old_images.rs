@@ -2,7 +2,7 @@
 
 use crate::decide::plan::Action;
 use crate::reconcile::images::second_tags::SecondTags;
-use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};

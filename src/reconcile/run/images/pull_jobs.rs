@@ -6,7 +6,7 @@ use crate::docker::engine::Platform;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::images::UnavailableImages;
 use crate::reconcile::images::pull_job::{Naming, PullJob, PullJobs};
-use crate::reconcile::observe::local_image::{local_id, parse};
+use crate::reconcile::observe::images::local_image::{local_id, parse};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;

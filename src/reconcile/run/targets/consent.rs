@@ -6,9 +6,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::files::written_files;
 use super::networks::NetworkFacts;
 use super::versions::Versions;
-use super::{Target, listed_ids, written_files};
+use super::{Target, listed_ids};
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
 use crate::reconcile::observe::Observation;

@@ -6,7 +6,8 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
 use crate::decide::quarantine::Difference;
 use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::{inside, opened};
+use crate::stacks::model::inside;
+use crate::stacks::model::storage::opened;
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::{Record, ServiceRecord};
 

@@ -11,8 +11,8 @@ use crate::decide::plan::{
 use crate::docker::reference::Reference;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::fixed_name;
-use crate::stacks::model::data::is_anonymous;
+use crate::reconcile::observe::images::local_image::fixed_name;
+use crate::stacks::model::storage::data::is_anonymous;
 use crate::stacks::stack::Stacks;
 use crate::state::{Record, is_network};
 

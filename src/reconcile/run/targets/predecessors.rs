@@ -11,7 +11,7 @@ use crate::decide::version::name_and_tag;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::claims;
 use crate::stacks::model::Model;
-use crate::stacks::model::data::{Data, writes};
+use crate::stacks::model::storage::data::{Data, writes};
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::containers::departed;
 use crate::state::containers::departed::Departed;

@@ -3,7 +3,9 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Target, stack_files, started_by_hand, tags};
+use super::files::stack_files;
+use super::images::tags;
+use super::{Target, started_by_hand};
 use crate::clients::freshness::Freshness;
 use crate::decide::plan::{Action, DangerKind, Gist, Reason, Step};
 use crate::docker::engine::Outgoing;

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 
 use super::difference;
-use super::unpulled::keep_released;
+use super::images::unpulled::keep_released;
 use super::versions::{Change, Versions};
 use crate::config::value::choice::Approval;
 use crate::decide::in_force::ties::TiedChanges;
@@ -13,7 +13,7 @@ use crate::decide::plan::{Action, Reason, Registry, ServiceKey};
 use crate::decide::quarantine::Difference;
 use crate::decide::rollback::ChangedServices;
 use crate::problem::Problem;
-use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::run::ties;
 use crate::stacks::stack::declared;
 use crate::state::ServiceRecord;

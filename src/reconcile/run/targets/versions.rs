@@ -15,7 +15,7 @@ use crate::decide::plan::{
 };
 use crate::decide::version::{Claims, Leap, Update, is_same_tag};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::claims_of;
+use crate::reconcile::observe::images::local_image::claims_of;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::predecessors::{Predecessor, data_of};
 use crate::reconcile::run::ties;

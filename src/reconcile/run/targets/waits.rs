@@ -12,7 +12,7 @@ use crate::decide::quarantine::{self, Difference, Failures, Released, Rollback, 
 use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::local_image::is_here;
+use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::source::target::short;
 use crate::stacks::stack::Stacks;

@@ -16,7 +16,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::checks::{name_of, overlook};
+use crate::reconcile::observe::health::checks::{name_of, overlook};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;

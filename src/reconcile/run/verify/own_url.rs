@@ -23,7 +23,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::Verdict;
 use crate::reconcile::verify::neighbours::Neighbours;
-use crate::stacks::model::hosts::HostNames;
+use crate::stacks::model::network::hosts::HostNames;
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::wait::Resumable;

@@ -14,7 +14,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::verify::Watch;
 use crate::reconcile::verify::subject::{Subject, Watched};
-use crate::stacks::model::data::written_by;
+use crate::stacks::model::storage::data::written_by;
 use crate::state::Record;
 use crate::wait::{Halt, Resumable};
 

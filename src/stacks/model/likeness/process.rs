@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use super::sides::{Sides, Words, entries, items, text, words};
 use crate::decide::duration::parse_ns;
 use crate::maps::IntoMap;
-use crate::stacks::model::mounts::{clean, seccomp_profile};
 use crate::stacks::model::restart_policy;
+use crate::stacks::model::storage::mounts::{clean, seccomp_profile};
 
 const UNMASKED: &str = "systempaths=unconfined";
 

@@ -55,11 +55,11 @@ impl Export {
                 first.get_or_insert(file);
             }
         }
-        if let Some(file) = first.filter(|_| !git::lfs::is_available(git)) {
+        if let Some(file) = first.filter(|_| !git::worktree::lfs::is_available(git)) {
             return Err(Unsupported::LargeFile(file).problem());
         }
         if let Some(remote) = remote.filter(|_| !large.is_empty()) {
-            git::lfs::fetch(git, remote, &self.commit.id, &large)?;
+            git::worktree::lfs::fetch(git, remote, &self.commit.id, &large)?;
         }
         Ok(large)
     }

@@ -49,7 +49,7 @@ impl Filters {
     /// Filters those of the written `files` whose names suggest that compose reads them.
     pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
-        if !git::filtered::may_filter(git, &attributes) {
+        if !git::worktree::filtered::may_filter(git, &attributes) {
             return Ok(());
         }
         self.in_use.set(true);
@@ -72,7 +72,7 @@ impl Filters {
         if inputs.is_empty() {
             return Ok(false);
         }
-        let contents = git::filtered::contents(git, &self.tree, &inputs)?;
+        let contents = git::worktree::filtered::contents(git, &self.tree, &inputs)?;
         let has_filtered = !contents.is_empty();
         for (path, content) in contents {
             let place = self.root.join(&path);
@@ -100,7 +100,7 @@ impl Filters {
         let below = self.listing.within(folder).filter(is_exportable);
         for files in below.collect::<Vec<_>>().chunks(FILES_AT_ONCE) {
             let files = files.iter().map(|entry| (entry.path, *entry)).into_map();
-            for (path, content) in git::filtered::contents(git, &self.tree, &files)? {
+            for (path, content) in git::worktree::filtered::contents(git, &self.tree, &files)? {
                 if content.is_none() {
                     self.failed.borrow_mut().insert(path);
                 }

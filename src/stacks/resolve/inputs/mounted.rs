@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use crate::stacks::model::mounts::seccomp_profile;
+use crate::stacks::model::storage::mounts::seccomp_profile;
 use crate::stacks::model::{Model, inside};
 use crate::stacks::resolve::export::Export;
 use crate::sys::disk::path::normal;

@@ -20,7 +20,7 @@ use crate::git::worktree::written;
 use crate::git::worktree::written::{Released, ReleasedId};
 use crate::git::{self, Blob, Commit, Move, Written};
 use crate::problem::Problem;
-use crate::stacks::model::mounts::seccomp_profile;
+use crate::stacks::model::storage::mounts::seccomp_profile;
 use crate::stacks::source::ceded::{Ceded, has_compose_name};
 use crate::state::repository::written_files::WrittenFiles;
 use crate::state::repository::{ceded_files, written_files};
@@ -126,7 +126,7 @@ impl TreeDiff<'_> {
     /// # Errors
     /// When git fails.
     pub fn differences_from(&self, commit: &Commit) -> Result<Arc<Vec<Move>>, Problem> {
-        Ok(self.sort(commit, Arc::new(git::differences::list(self.git, commit)?))?.moves)
+        Ok(self.sort(commit, Arc::new(git::worktree::differences::list(self.git, commit)?))?.moves)
     }
 
     /// Lists the written files that the target removes.

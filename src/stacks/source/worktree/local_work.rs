@@ -47,7 +47,7 @@ impl Worktree<'_> {
     fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
         let (from, target) = (&self.position(), &self.choice.target);
         let moves = Moves { from, target, moving, staying: Vec::new(), save_as: "" };
-        let mut work = match git::stash::local_work(self.git, &moves) {
+        let mut work = match git::worktree::stash::local_work(self.git, &moves) {
             Ok(work) => work,
             Err(problem) => return vec![problem.message.clone()],
         };
@@ -95,7 +95,7 @@ impl Worktree<'_> {
     pub(super) fn tidy_saved_work(&self, lock: &Lock) {
         let (mut all, now) = (local_work::load(self.state), self.clients.clock.now());
         let listed: Vec<&str> = all.iter().map(|entry| entry.reference.as_str()).collect();
-        let unlisted = git::saved::unlisted(self.git, &listed);
+        let unlisted = git::worktree::saved::unlisted(self.git, &listed);
         let has_unlisted = !unlisted.is_empty();
         for one in unlisted {
             all.push(SavedWorkEntry { relisted: true, ..entry_of(one, now) });
@@ -108,9 +108,9 @@ impl Worktree<'_> {
     fn store_unexpired(&self, lock: &Lock, mut all: Vec<SavedWorkEntry>) {
         all.retain(SavedWorkEntry::exists);
         let (kept, expired) = split_expired(all, &self.config.retention, self.clients.clock.now());
-        let deleted = expired
-            .iter()
-            .try_for_each(|old| git::saved::delete(self.git, &old.repository, &old.reference));
+        let deleted = expired.iter().try_for_each(|old| {
+            git::worktree::saved::delete(self.git, &old.repository, &old.reference)
+        });
         if let Err(problem) = deleted.and_then(|()| local_work::save(self.state, lock, kept)) {
             log::warn!("{problem}");
         }

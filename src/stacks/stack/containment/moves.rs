@@ -83,7 +83,7 @@ pub fn refuse_redirected_mounts(
 
 impl LinksAfter {
     fn read(git: &Git<'_>, commit: &Commit, moving: &[&Move]) -> Result<LinksAfter, Problem> {
-        let listing = git::tree::list(git, &commit.tree)?;
+        let listing = git::objects::tree::list(git, &commit.tree)?;
         let mut links: Vec<_> = listing.entries().collect();
         links.retain(|entry| entry.kind == EntryKind::Link && entry.size <= PATH_BYTES_MAX as u64);
         let mut of_commit = BTreeMap::new();

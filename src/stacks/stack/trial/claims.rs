@@ -8,7 +8,8 @@ use super::sources::{finding, own_keys};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, HostGlob, Service};
 use crate::problem::Cause;
-use crate::stacks::model::{Model, ports};
+use crate::stacks::model::Model;
+use crate::stacks::model::network::ports;
 use crate::sys::net::ports::Port;
 
 /// The claims of the stacks so far, by the words for what they claim.

@@ -18,7 +18,7 @@ pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
     for (part, context) in
         paths.iter().filter(|(part, _)| *part == CONTEXT || part.starts_with(MORE_CONTEXTS))
     {
-        let mut untracked = git::tracked::untracked(cx.git, context).ok()?;
+        let mut untracked = git::objects::tracked::untracked(cx.git, context).ok()?;
         untracked.retain(|path| !cx.state.root().starts_with(scope.top().join(path)));
         if untracked.is_empty() {
             continue;

@@ -1,0 +1,28 @@
+//! Whoever types one of the five ways on hears which of the others the service needs: from the sync that ends
+//! `retry` and `follow`, and otherwise from here.
+
+use super::command::{Args, JSON};
+use super::load;
+use crate::cli::printing::output;
+use crate::cli::printing::screen::Screen;
+use crate::config::ConfigFile;
+use crate::decide::way_on::WayOn;
+use crate::status::Survey;
+use crate::sys::time::clock::{Clock, SystemClock};
+
+/// Follows up on the `typed` command, which has this exit `code`. Returns the exit code.
+pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: WayOn, code: u8) -> u8 {
+    if code != 0 || args.has(JSON) {
+        return code;
+    }
+    let Ok(usable) = load::load(file) else { return code };
+    let host = Survey::read(&usable.config, SystemClock::default().now(), None).overview();
+    let mut lines = Vec::new();
+    for name in &args.operands {
+        let others = host.conditions.about(name).filter_map(|it| it.way_on);
+        for way in others.filter(|way| *way != typed) {
+            lines.push(format!("  -> {name} {}: {}", way.standstill(), way.advice(name)));
+        }
+    }
+    output::print_text(&Screen::unwrapped_in_pipes().say(&lines), Vec::new())
+}

@@ -1,0 +1,40 @@
+//! Lists the files that a container has written outside its mounts, as `docker diff` does.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::docker::engine::client::{Engine, refusal};
+use crate::docker::engine::error::EngineError;
+use crate::docker::engine::types::ContainerId;
+use crate::sys::net::http::{Method, escape};
+
+/// The `Kind` of a path that the container has removed.
+const DELETED: u8 = 2;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Change {
+    path: String,
+    kind: u8,
+}
+
+/// The paths that a container has added or changed. The engine walks all its files for that, so it gets a `limit`.
+///
+/// # Errors
+/// See [`EngineError`].
+pub(crate) fn written_paths(
+    engine: &Engine,
+    id: &ContainerId,
+    limit: Duration,
+) -> Result<Vec<String>, EngineError> {
+    let route = format!("/containers/{}/changes", escape(id.as_str()));
+    let answer = engine.send(&engine.request(Method::Get, &route, limit))?;
+    let changes: Option<Vec<Change>> = match answer.head.status {
+        200 => serde_json::from_slice(&answer.body)
+            .map_err(|cause| EngineError::unexpected(&route, &cause.to_string()))?,
+        404 => None,
+        _ => return Err(refusal(&route, &answer)),
+    };
+    Ok(changes.into_iter().flatten().filter(|it| it.kind != DELETED).map(|it| it.path).collect())
+}

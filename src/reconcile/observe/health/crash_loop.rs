@@ -1,0 +1,119 @@
+//! Reads the exits of containers that restart, and finds those in a crash loop. Changes nothing.
+
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use crate::clients::Clients;
+use crate::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
+use crate::docker::engine::{Container, Inspected, State, past_runs};
+use crate::problem::Problem;
+use crate::problem::foreign::engine::StatusText;
+use crate::reconcile::observe::condition::TERMINATED;
+use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
+use crate::state::containers::conduct::Conduct;
+
+/// The default of `verify.soak`, for a container that may belong to any service or to none.
+pub const USUAL_SOAK: Duration = Duration::from_secs(10);
+
+/// The containers in a crash loop. Inspects only those that the list shows as just started, and notes
+/// their exits in the `conduct`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn looping<'c>(
+    clients: &Clients<'_>,
+    containers: &'c [Container],
+    soak: Duration,
+    conduct: &mut Conduct,
+) -> Result<Vec<&'c Container>, Problem> {
+    let (mut found, now) = (Vec::new(), clients.clock.now());
+    for container in containers.iter().filter(|c| has_just_started(c)) {
+        let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
+        let known = conduct.exits.get(&seen.id.0);
+        let mut log = exits(clients, &seen, known.cloned())?;
+        log.assume(conduct.habit(&container.key()));
+        if is_loop(&log, &seen, soak, now) {
+            found.push(container);
+        }
+        // A worker that keeps exiting by design is not worth a write in each run.
+        let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
+        if seen.restart_count > 0 && !is_as_before {
+            conduct.exits.insert(seen.id.0, log);
+        }
+    }
+    // After a start of the engine, containers may restart until their dependencies are up.
+    if !found.is_empty() && !is_up_since(clients.engine()?, now - SETTLING, now)? {
+        found.clear();
+    }
+    Ok(found)
+}
+
+pub fn has_just_started(container: &Container) -> bool {
+    match container.state {
+        State::Restarting => true,
+        // docker/go-units `HumanDuration`: "Less than a second" up to "59 seconds".
+        State::Running => StatusText::UpUnderOneMinute.is_in(&container.status),
+        _ => false,
+    }
+}
+
+/// Returns true if the container with this `log` is in a crash loop.
+pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Utc>) -> bool {
+    let phase = match seen.started_at.zip(seen.finished_at).filter(|_| seen.has_process()) {
+        Some((started, ended)) => Phase::Up { uptime: now - started, delay: started - ended },
+        None => Phase::Down,
+    };
+    log.is_loop(phase, soak, now)
+}
+
+/// Continues the `known` log of a container. Without one, exits that the engine has forgotten may be of
+/// any age, and are left out. Asks the engine only if the container has restarted since.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn exits(
+    clients: &Clients<'_>,
+    seen: &Inspected,
+    known: Option<ExitLog>,
+) -> Result<ExitLog, Problem> {
+    let is_known = known.is_some();
+    let mut log = known.unwrap_or_else(|| ExitLog::since(seen.created.unwrap_or_default(), 0));
+    if seen.restart_count < log.restarts {
+        // A start by hand has reset the count.
+        (log.restarts, log.before_soak) = (0, 0);
+    }
+    let growth = seen.restart_count - log.restarts;
+    let has_news =
+        growth > 0 || is_known && seen.finished_at > Some(log.until) && seen.has_process();
+    let times = seen.started_at.zip(seen.finished_at).filter(|_| has_news);
+    let Some((started, ended)) = times else { return Ok(log) };
+
+    let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
+    runs.retain(|run| run.ended > log.until && run.started.is_none_or(|at| at >= log.began));
+    let (stopped, own): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
+    let mut remembered = Vec::from_iter(own.iter().map(|run| SeenExit {
+        began: run.started,
+        at: run.ended,
+        ending: run.exit_code.map_or(Ending::Unseen, ending_by),
+    }));
+    if seen.state == State::Restarting {
+        let ending = ending_by(seen.exit_code);
+        remembered.push(SeenExit { began: Some(started), at: ended, ending });
+    }
+    let older = remembered.len().saturating_sub(usize::try_from(growth).unwrap_or(usize::MAX));
+    // The count lacks the exits from before a stop by hand.
+    let remembered = &remembered[if stopped.is_empty() { older } else { 0 }..];
+    let lost = growth.saturating_sub((remembered.len() + stopped.len()) as u64);
+    log.extend(lost, remembered, ended);
+    if !is_known {
+        log.keep_last(remembered.len());
+    }
+    let began = started.max(ended);
+    Ok(ExitLog { restarts: seen.restart_count, began, until: began, ..log })
+}
+
+/// A program that TERM has ended, as by `timeout`, has not failed.
+fn ending_by(exit_code: i64) -> Ending {
+    if [0, TERMINATED].contains(&exit_code) { Ending::Clean } else { Ending::Failed }
+}

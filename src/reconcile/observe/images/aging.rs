@@ -1,0 +1,232 @@
+//! `image_min_age`: keeps track of moving tags, and finds the compose services that keep their
+//! present image until the new one is old enough. Asks no registry.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, Utc};
+
+use super::local_image::{is_here, suits};
+use crate::clients::{Clients, LookupFailureKind};
+use crate::decide::plan::{
+    ContainerFact, Desired, DesiredService, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
+};
+use crate::decide::waves::reachable;
+use crate::docker::reference::Reference;
+use crate::problem::Problem;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::builds::Sources;
+use crate::state::{Record, SeenTag, ServiceRecord};
+
+/// The compose services with a minimum age, by the reference that it applies to.
+pub(in crate::reconcile::observe) struct Aging<'a>(BTreeMap<&'a str, Vec<User<'a>>>);
+
+/// A compose service that runs an image, or is built from it.
+struct User<'a> {
+    key: ServiceKey,
+    declared: &'a DesiredService,
+}
+
+impl<'a> Aging<'a> {
+    pub fn of(desired: &'a Desired, sources: &Sources<'a>) -> Aging<'a> {
+        let mut all: BTreeMap<&str, Vec<User<'_>>> = BTreeMap::new();
+        let mut add = |reference, key: ServiceKey| {
+            let declared = desired.service(&key).filter(|it| !it.policy.image_min_age.is_zero());
+            if let Some(declared) = declared {
+                all.entry(reference).or_default().push(User { key, declared });
+            }
+        };
+        for stack in &desired.stacks {
+            for (name, declared) in &stack.services {
+                if declared.policy.fetch.follows() && !declared.build {
+                    add(declared.image.as_str(), ServiceKey::new(&stack.project, name));
+                }
+            }
+        }
+        for (reference, source) in sources.own() {
+            for (base, _) in sources.bases_of(reference).into_iter().filter(|it| it.1.is_none()) {
+                add(base.as_str(), source.key.clone());
+            }
+        }
+        all.retain(|reference, _| Reference::parse(reference).is_ok_and(|it| it.is_moving()));
+        Aging(all)
+    }
+
+    /// The time at which the latest wait for a tag has ended. An earlier answer of the registry
+    /// would miss a release that was withdrawn at the last moment.
+    pub fn wait_ended_at(
+        &self,
+        reference: &str,
+        record: &Record,
+        now: DateTime<Utc>,
+    ) -> Option<DateTime<Utc>> {
+        let seen = record.images.tags.get(reference).filter(|seen| seen.awaited_since.is_some())?;
+        let users = self.0.get(reference)?.iter();
+        users.map(|it| seen.aged_at(it.declared.policy.image_min_age)).filter(|at| *at <= now).max()
+    }
+
+    /// Brings the observed tags of the `record` up to date, and enters into the `images` which
+    /// compose services keep theirs.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn apply(
+        &self,
+        clients: &Clients<'_>,
+        containers: &[ContainerFact],
+        stacks: &Stacks,
+        record: &mut Record,
+        images: &mut BTreeMap<String, ImageFact>,
+    ) -> Result<(), Problem> {
+        let (before, now) = (std::mem::take(&mut record.images.tags), clients.clock.now());
+        let mut ready = Vec::new();
+        for (&reference, users) in &self.0 {
+            let Some(fact) = images.get_mut(reference) else { continue };
+            let is_deleted = || {
+                clients
+                    .lookup_failure(reference)
+                    .is_some_and(|it| it.kind == LookupFailureKind::NotFound)
+            };
+            let mut seen = match &fact.meant {
+                Some(digest) => Some(SeenTag::after(before.get(reference), digest, now)),
+                None => before.get(reference).filter(|_| !is_deleted()).cloned(),
+            };
+            for user in users.iter().filter(|_| !clients.urgency.ignores_windows) {
+                let Some(present) =
+                    user.present_image(clients, reference, fact, containers, record)?
+                else {
+                    continue;
+                };
+                let kept = user.keeps(clients, record, fact, seen.as_ref(), present.clone());
+                let has_update =
+                    fact.registry == Registry::Newer || fact.local_id.as_ref() != Some(&present);
+                if has_update
+                    && user.declared.policy.recreate_on.image
+                    && kept.as_ref().is_none_or(|it| it.until == KeptUntil::Pulled)
+                {
+                    ready.push((reference, &user.key, present));
+                }
+                if let Some(kept) = kept {
+                    fact.keep(user.key.clone(), kept);
+                }
+            }
+            if let Some(seen) = seen.as_mut().filter(|_| fact.meant.is_some()) {
+                let waits = fact.kept.values().any(|kept| matches!(kept.until, KeptUntil::Aged(_)));
+                seen.awaited_since = seen.awaited_since.or(Some(now)).filter(|_| waits);
+            }
+            record.images.tags.extend(seen.map(|seen| (reference.to_owned(), seen)));
+        }
+        for (reference, key, id) in ready {
+            if let Some((at, fact)) =
+                dependencies_aged_at(stacks, key, images).zip(images.get_mut(reference))
+            {
+                fact.keep(key.clone(), KeptImage { id, until: KeptUntil::Aged(at) });
+                if let Some(seen) = record.images.tags.get_mut(reference) {
+                    seen.awaited_since =
+                        before.get(reference).and_then(|it| it.awaited_since).or(Some(now));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The time at which the last new image of a compose service's dependencies is old enough. Until then
+/// its own would run beside a version that the registry never offered with it.
+fn dependencies_aged_at(
+    stacks: &Stacks,
+    key: &ServiceKey,
+    images: &BTreeMap<String, ImageFact>,
+) -> Option<DateTime<Utc>> {
+    let needed = reachable(&key.service, stacks.depends_on().get(&key.project)?);
+    let kept = images
+        .values()
+        .flat_map(|fact| &fact.kept)
+        .filter(|(other, _)| other.project == key.project && needed.contains(&other.service));
+    kept.filter_map(|(_, kept)| if let KeptUntil::Aged(at) = kept.until { Some(at) } else { None })
+        .max()
+}
+
+impl User<'_> {
+    /// The image that it has for a reference. There is none to wait on if git has changed the
+    /// reference or the platform, or if the local image comes from no registry.
+    fn present_image(
+        &self,
+        clients: &Clients<'_>,
+        reference: &str,
+        fact: &ImageFact,
+        containers: &[ContainerFact],
+        record: &Record,
+    ) -> Result<Option<String>, Problem> {
+        // A new name gets no younger image than the other users of its tag.
+        let of_tag =
+            || record.services().map(|(_, past)| past).find(|past| past.image == reference);
+        let past = record.service(&self.key).or_else(of_tag).filter(|_| !fact.digests.is_empty());
+        let Some(past) = past else { return Ok(None) };
+        if self.declared.build {
+            let built = record.images.build_of(&past.image, &past.image_id);
+            let is_same_base = built.is_some_and(|built| built.bases.contains_key(reference));
+            return Ok(fact.local_id.clone().filter(|_| is_same_base));
+        }
+        present_image(clients, (&self.key, self.declared), past, fact, containers)
+    }
+
+    /// Decides if it keeps its `present` image.
+    fn keeps(
+        &self,
+        clients: &Clients<'_>,
+        record: &Record,
+        fact: &ImageFact,
+        seen: Option<&SeenTag>,
+        present: String,
+    ) -> Option<KeptImage> {
+        let policy = &self.declared.policy;
+        let is_pinned = fact.local_id.as_ref() != Some(&present);
+        let has_update = is_pinned || fact.registry == Registry::Newer;
+        let until = match seen.filter(|_| !matches!(fact.registry, Registry::Unknown(_))) {
+            None => KeptUntil::LaterRun,
+            Some(seen) => {
+                let aged_at = seen.aged_at(policy.image_min_age);
+                // Healing goes by old answers of the registry, so it ends no wait.
+                let is_young = clients.clock.now() < aged_at
+                    || clients.is_healing() && seen.awaited_since.is_some();
+                // A withdrawal may move the tag back to the image that runs.
+                let past = record.service(&self.key);
+                let is_young =
+                    is_young && !past.is_some_and(|it| it.image_digests.contains(&seen.digest));
+                match &fact.registry {
+                    Registry::Same | Registry::Newer if is_young && policy.recreate_on.image => {
+                        KeptUntil::Aged(aged_at)
+                    }
+                    _ if is_young => KeptUntil::LaterRun,
+                    _ if fact.digests.contains(&seen.digest) || !is_pinned => return None,
+                    _ => KeptUntil::Pulled,
+                }
+            }
+        };
+        has_update.then_some(KeptImage { id: present, until })
+    }
+}
+
+/// The image that a compose service has for its reference: the recorded one, unless that is gone or
+/// for another platform, or a container runs the one that has the tag. `None` if the reference is
+/// new, or has no image for the platform.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(crate) fn present_image(
+    clients: &Clients<'_>,
+    (key, declared): (&ServiceKey, &DesiredService),
+    past: &ServiceRecord,
+    fact: &ImageFact,
+    containers: &[ContainerFact],
+) -> Result<Option<String>, Problem> {
+    let is_new = past.image != declared.image || fact.lacks.contains(&declared.policy.platform);
+    let Some(tagged) = fact.local_id.as_ref().filter(|_| !is_new) else { return Ok(None) };
+    let running = containers.iter().filter(|it| it.belongs_to(key)).map(|it| &it.image_id);
+    let has_tagged =
+        running.chain([&past.image_id]).any(|id| id == tagged || fact.aliases.contains(id));
+    let has_recorded = !has_tagged
+        && is_here(clients, &past.image_id)?
+        && suits(clients, &past.image_id, declared.policy.platform.as_deref(), Some(past))?;
+    Ok(Some(if has_recorded { &past.image_id } else { tagged }.clone()))
+}

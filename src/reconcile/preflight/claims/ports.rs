@@ -1,0 +1,141 @@
+//! Checks that the published ports of a new container are free. The ports of a container that is
+//! being replaced count as free.
+
+use std::cell::LazyCell;
+
+use super::Claim;
+use super::holders::FILTERED_MAX;
+use crate::decide::plan::Step;
+use crate::docker::engine::{Container, State};
+use crate::problem::{Cause, Problem};
+use crate::reconcile::preflight::lookup::{Candidate, Preflight, describe_container};
+use crate::stacks::model::network::ports::wanted;
+use crate::sys;
+use crate::sys::net::ports::{Holder, Port};
+
+/// Reports the first port that is not available.
+pub(in crate::reconcile::preflight) fn check(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Option<Problem>, Problem> {
+    let n_new = count_new(preflight, candidate);
+    let choices = wanted(candidate.declared);
+    let publishers = LazyCell::new(|| match choices.concat() {
+        ports if ports.len() > FILTERED_MAX => preflight.running().map(<[_]>::to_vec),
+        ports => Ok(preflight.clients.engine()?.publishing(&ports)?),
+    });
+    for choice in &choices {
+        // With fewer ports than replicas, the replicas that get a port start, as with `up` by hand.
+        let n_needed = n_new.min(choice.len());
+        let (mut n_free, mut first) = (0, None);
+        for port in choice {
+            let holder = match has_already(preflight, candidate, port) {
+                true => None,
+                false => {
+                    let publishers = publishers.as_ref().map_err(Problem::clone)?;
+                    find_holder(preflight, candidate, port, publishers)?
+                }
+            };
+            match holder {
+                None => n_free += 1,
+                Some(holder) => first = first.or(Some((port, holder))),
+            }
+            if n_free >= n_needed {
+                first = None;
+                break;
+            }
+        }
+        if let Some((port, holder)) = first {
+            return Ok(Some(taken(candidate.name(), port, &holder)));
+        }
+    }
+    Ok(None)
+}
+
+/// Counts the containers to create. Each needs its own port.
+fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
+    let stay = match candidate.action.step {
+        Step::Start => preflight.observation.containers_of(&candidate.key).count(),
+        _ => 0,
+    };
+    let wanted = candidate.model().replicas(candidate.declared);
+    usize::try_from(wanted).unwrap_or(usize::MAX).saturating_sub(stay).max(1)
+}
+
+/// Returns true if the port is that of a container which the candidate replaces.
+fn has_already(preflight: &Preflight<'_>, candidate: &Candidate<'_>, port: &Port) -> bool {
+    preflight.observation.containers_of(&candidate.key).any(|own| {
+        own.state == State::Running
+            && Claim::Port(*port).is_exactly_of(own)
+            && will_free(preflight, candidate, own, port)
+    })
+}
+
+/// Describes the process, or the one of the `publishers`, that has a port and keeps it.
+fn find_holder(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    port: &Port,
+    publishers: &[Container],
+) -> Result<Option<String>, Problem> {
+    let mut gives_way = false;
+    for other in publishers {
+        if !other.ports.iter().any(|published| published.overlaps(port)) {
+            continue;
+        }
+        if !will_free(preflight, candidate, other, port) {
+            let owner = describe_container(&other.id, &other.labels);
+            return Ok(Some(format!("the container {} ({owner})", other.name)));
+        }
+        gives_way = true;
+    }
+    // The listening process is then the engine, on behalf of the container that frees the port.
+    if gives_way {
+        return Ok(None);
+    }
+    // The ports of this host say nothing about a remote engine.
+    let is_local = preflight.clients.info().is_some_and(|info| info.name == sys::env::hostname());
+    let Some(holder) = sys::net::ports::holder(port).filter(|_| is_local) else { return Ok(None) };
+    // The engine lists no ports for containers in the host network. Of those, only the candidate's
+    // own are certain to be gone in time.
+    let is_freed = preflight.running()?.iter().any(|container| {
+        candidate.owns(&container.labels)
+            && container.networks.iter().any(|network| network.name == "host")
+            && holder.is_in(container.id.as_str())
+            && will_free(preflight, candidate, container, port)
+    });
+    Ok((!is_freed).then(|| describe_process(&holder)))
+}
+
+/// Returns true if `other` frees the port in time: it is removed, or replaced by the candidate or
+/// by a container without the port.
+fn will_free(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    other: &Container,
+    port: &Port,
+) -> bool {
+    if candidate.owns(&other.labels) {
+        // Scaling up keeps the running containers. Any other action replaces all of them.
+        let beside = candidate.action.step == Step::Start;
+        return !beside || candidate.action.image.running.is_none();
+    }
+    preflight.is_leaving(&other.id) || preflight.gives_up(&other.labels, &Claim::Port(*port))
+}
+
+fn describe_process(holder: &Holder) -> String {
+    match &holder.process {
+        Some((id, name)) => format!("the process {name} (pid {id})"),
+        None => "another process of this host".to_owned(),
+    }
+}
+
+fn taken(name: &str, port: &Port, holder: &str) -> Problem {
+    let address = port.address.map(|address| format!(" on {address}")).unwrap_or_default();
+    let number = format!("{}/{}", port.number, port.protocol.name());
+    Problem::engine(
+        Cause::PortTaken,
+        format!("{name} needs port {number}{address}, which {holder} has"),
+        "stop the current holder, or publish another port in the compose file",
+    )
+}

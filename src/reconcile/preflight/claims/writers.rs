@@ -1,0 +1,77 @@
+//! Finds the data that a new container would be the first of its compose service to write, and the other
+//! containers that can write it. Changes nothing.
+
+use serde_json::Value;
+
+use super::holders::mounting;
+use crate::clients::Clients;
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::Container;
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::stacks::model::Model;
+use crate::stacks::model::storage::data::{Data, reaches, written_by};
+use crate::state::{ServiceRecord, StateDir};
+
+/// The data of a `definition` that no container of the compose service has now.
+pub fn unmounted(
+    key: &ServiceKey,
+    (model, definition): (Model<'_>, &Value),
+    observation: &Observation,
+) -> Vec<Data> {
+    let mounted = Vec::from_iter(observation.holders_of(key).flat_map(written_by));
+    let mut data = reaches(model, definition);
+    data.retain(|place| !mounted.iter().any(|it| it.contains(place)));
+    data
+}
+
+/// The part of that which its release has not either: one without a container may have shared the data.
+pub fn new_to(
+    key: &ServiceKey,
+    declared: (Model<'_>, &Value),
+    observation: &Observation,
+) -> Vec<Data> {
+    let wrote = observation.record.service(key).map(written_in).unwrap_or_default();
+    let mut data = unmounted(key, declared, observation);
+    data.retain(|place| !wrote.iter().any(|it| it.contains(place)));
+    data
+}
+
+/// The data that a recorded compose service can write.
+pub fn written_in(past: &ServiceRecord) -> Vec<Data> {
+    reaches(Model::new(&past.definition), &past.definition["service"])
+}
+
+/// Lists the containers of compose services that can write some of this `data` or a folder around it, each
+/// with its own mount. One that has exited counts, since somebody may start it; a stopped orphan does not.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn of(
+    (clients, state): (&Clients<'_>, &StateDir),
+    data: &[Data],
+) -> Result<Vec<(Container, Data)>, Problem> {
+    let overlapping = |container: &Container| {
+        let mut theirs = written_by(container);
+        theirs.retain(|place| data.iter().any(|it| it.overlaps(place)));
+        theirs
+    };
+    // The engine finds only the very same path. An earlier list tells the folders above and below it.
+    let mut asked = data.to_vec();
+    if data.iter().any(|place| matches!(place, Data::Path(_)))
+        && let Some(look) = clients.round.earlier_look(clients.clock)
+    {
+        asked.extend(look.all_containers(clients.engine()?)?.iter().flat_map(overlapping));
+    }
+    let mut found = Vec::new();
+    for container in mounting(clients, &asked)? {
+        if container.is_of_a_service()
+            && !container.project.is_empty()
+            && !is_stopped_orphan(state, &container)
+        {
+            found.extend(overlapping(&container).into_iter().map(|it| (container.clone(), it)));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,224 @@
+//! Names the files that containers of another directory have there, and that new ones would not find. Reads no
+//! content and changes nothing.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::decide::plan::{DangerKind, Desired, ServiceKey, dangers};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::record::elsewhere;
+use crate::stacks::model::inside;
+use crate::stacks::model::storage::binds::binds_of;
+use crate::stacks::stack::{Stack, Stacks, declared};
+use crate::state::ServiceRecord;
+use crate::sys::disk::files::Files;
+use crate::sys::disk::folders::has_only;
+use crate::sys::disk::fs::real;
+use crate::sys::disk::host_path::is_gone;
+use crate::sys::disk::path::normal;
+use crate::text::sanitize::one_line;
+
+/// The most files that a refusal names inside one mounted folder. With more, it names the folder.
+const NAMED_IN_FOLDER_MAX: usize = 5;
+/// The most entries of one mounted folder that are compared, since it may hold a library of photos.
+const COMPARED_MAX: usize = 10_000;
+
+/// The places to compare for each project of another directory, with the description of its danger. They are
+/// compared only for a refusal, so a settled run reads no folder.
+#[derive(Default)]
+pub struct LackingFiles(Vec<(String, Places)>);
+
+/// The files that one project gets from its folder, each with its old and its new place.
+#[derive(Default)]
+struct Places {
+    /// The other directories.
+    folders: BTreeSet<PathBuf>,
+    mounts: BTreeSet<(PathBuf, PathBuf)>,
+    /// Those that compose would read if they existed.
+    env_files: BTreeSet<(PathBuf, PathBuf)>,
+}
+
+impl LackingFiles {
+    /// Collects the places of all compose services of such a project, since one consent lets them all move over.
+    pub(in crate::reconcile::run::targets) fn find(
+        top: &Path,
+        (stacks, desired): (&Stacks, &Desired),
+        observation: &Observation,
+    ) -> LackingFiles {
+        let mut versions = Vec::new();
+        for (key, _) in desired.services() {
+            let mut seen = ServiceRecord::default();
+            if let Some(past) = observation.record.service(&key) {
+                seen.elsewhere.clone_from(&past.elsewhere);
+                seen.binds_elsewhere.clone_from(&past.binds_elsewhere);
+            }
+            elsewhere::note(&mut seen, &key, observation, &desired.directories);
+            versions.extend(seen.elsewhere.is_some().then_some((key, seen)));
+        }
+        if versions.is_empty() {
+            return LackingFiles::default();
+        }
+        let found = dangers(desired, &stacks.memory(&observation.record), &observation.observed);
+        let mut all = Vec::new();
+        for danger in found.into_iter().filter(|it| it.kind == DangerKind::ProjectMismatch) {
+            let mut places = Places::default();
+            for (key, seen) in versions.iter().filter(|(key, _)| key.project == danger.project) {
+                places.add(top, stacks, (key, seen), observation);
+            }
+            all.push((danger.description, places));
+        }
+        LackingFiles(all)
+    }
+
+    /// Adds them to a `text`, wherever that describes such a project.
+    pub fn add_to(&self, text: &mut String) {
+        for (description, places) in &self.0 {
+            if text.contains(description) {
+                *text = text.replace(description, &format!("{description}{}", places.describe()));
+            }
+        }
+    }
+}
+
+impl Places {
+    /// Adds those of one compose service, whose containers were `seen` in another directory.
+    fn add(
+        &mut self,
+        top: &Path,
+        stacks: &Stacks,
+        (key, seen): (&ServiceKey, &ServiceRecord),
+        observation: &Observation,
+    ) {
+        let Some((stack, service)) = declared(&stacks.list, key) else { return };
+        let Some(other) = seen.elsewhere.as_deref().map(Path::new) else { return };
+        for (target, new) in binds_of(&stack.model().definition(service)) {
+            let Some(old) = seen.binds_elsewhere.get(&target) else { continue };
+            let new = real(Path::new(&new));
+            if new != Path::new(old) && !is_coming(stack, top, &new) {
+                self.mounts.insert((old.into(), new));
+            }
+        }
+        let folder = stack.folder(top);
+        for (new, _) in &stack.resolved.untracked {
+            self.env_files.insert((counterpart(new, &folder, other), new.clone()));
+        }
+        // Only a label names the files that the old tool passed with `--env-file`.
+        let given = observation.containers_of(key).flat_map(|container| container.env_files());
+        for old in given.map(|file| real(&file)).filter(|file| file.starts_with(other)) {
+            let new = counterpart(&old, other, &folder);
+            if !is_coming(stack, top, &new) {
+                self.env_files.insert((old, new));
+            }
+        }
+        self.folders.insert(other.to_path_buf());
+    }
+
+    /// The words that continue the description of the danger; empty if nothing is lacking.
+    fn describe(&self) -> String {
+        let mut lacking = BTreeSet::new();
+        for (old, new) in self.mounts.iter().filter(|(old, _)| !is_gone(old)) {
+            lacking.extend(lacking_in(old, new));
+        }
+        for (old, new) in &self.env_files {
+            lacking.extend((old.is_file() && is_lacking(old, new)).then(|| old.clone()));
+        }
+        let mut text = String::new();
+        if !lacking.is_empty() {
+            text += &format!("; the new folder lacks {}", listed(&lacking));
+        }
+        let mut unread = self.folders.clone();
+        unread.extend(self.mounts.iter().map(|(old, _)| old.clone()));
+        unread.retain(|path| is_unread(path) && !lacking.contains(path));
+        let outermost =
+            unread.iter().filter(|it| !it.ancestors().skip(1).any(|up| unread.contains(up)));
+        let outermost: BTreeSet<PathBuf> = outermost.cloned().collect();
+        if !outermost.is_empty() {
+            let places = listed(&outermost);
+            text += &format!("; renew cannot read {places}, so look there for other files to copy");
+        }
+        text
+    }
+}
+
+/// Returns true for a path that the commit brings, and that the working tree does not have yet.
+fn is_coming(stack: &Stack, top: &Path, path: &Path) -> bool {
+    let Some(tracked) = inside(&path.to_string_lossy(), top) else { return false };
+    let is_in_commit = stack.resolved.sources.contains_key(&tracked)
+        || stack.resolved.tracked.contains_key(&tracked);
+    is_in_commit && !path.exists()
+}
+
+/// The path that lies to the folder `to` as `path` does to the folder `from`.
+fn counterpart(path: &Path, from: &Path, to: &Path) -> PathBuf {
+    let mut base = to.to_path_buf();
+    for common in from.ancestors() {
+        if let Ok(below) = path.strip_prefix(common) {
+            return normal(&base.join(below));
+        }
+        base.push("..");
+    }
+    path.to_path_buf()
+}
+
+/// Lists what the `old` place of a mount has and the `new` one lacks: the place itself, or a few files in it.
+fn lacking_in(old: &Path, new: &Path) -> Vec<PathBuf> {
+    let (mut found, mut n_compared) = (Vec::new(), 0);
+    let mut open = vec![(old.to_path_buf(), new.to_path_buf())];
+    while let Some((here, there)) = open.pop().filter(|_| n_compared < COMPARED_MAX) {
+        n_compared += 1;
+        if is_lacking(&here, &there) {
+            found.push(here);
+        } else if here.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+            for entry in Files::OWN.list(&here).unwrap_or_default() {
+                let name = entry.file_name().filter(|name| *name != ".git");
+                open.extend(name.map(|name| (entry.clone(), there.join(name))));
+            }
+        }
+        if found.len() > NAMED_IN_FOLDER_MAX {
+            return vec![old.to_path_buf()];
+        }
+    }
+    found
+}
+
+/// Returns true if the `new` path has nothing of the `old` one. Docker makes a folder in place of a missing file.
+fn is_lacking(old: &Path, new: &Path) -> bool {
+    let Ok(found) = fs::metadata(new) else { return is_gone(new) && !new.is_symlink() };
+    let is_empty = |path: &Path| match fs::metadata(path) {
+        Ok(file) if file.is_file() => file.len() == 0,
+        Ok(_) | Err(_) => has_only(path, &|_| false),
+    };
+    found.is_dir() && old.is_file() || is_empty(new) && !is_empty(old)
+}
+
+/// Returns true for a place that the host may have, and into which renew cannot look.
+fn is_unread(path: &Path) -> bool {
+    match fs::metadata(path) {
+        Ok(found) => found.is_dir() && fs::read_dir(path).is_err(),
+        Err(_) => !is_gone(path),
+    }
+}
+
+fn listed(paths: &BTreeSet<PathBuf>) -> String {
+    Vec::from_iter(paths.iter().map(|path| one_line(&path.to_string_lossy()))).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::counterpart;
+
+    #[test]
+    fn a_path_has_its_counterpart_in_another_folder() {
+        for (path, expected) in [
+            ("/srv/stacks/shop/.env", "/opt/tool/7/shop/.env"),
+            ("/srv/stacks/shop/env/a.env", "/opt/tool/7/shop/env/a.env"),
+            ("/srv/stacks/common.env", "/opt/tool/7/common.env"),
+        ] {
+            let [from, to] = ["/srv/stacks/shop", "/opt/tool/7/shop"].map(Path::new);
+            assert_eq!(counterpart(path.as_ref(), from, to), Path::new(expected));
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Tells the sealed secrets that are new to a compose service from the ciphertext that it has already.
+//! Changes nothing.
+
+use std::path::Path;
+
+use crate::decide::plan::{Desired, SealedSecret, ServiceKey};
+use crate::decide::waves::reachable;
+use crate::docker::engine::Container;
+use crate::problem::foreign::decrypt::sops_ending;
+use crate::problem::{Cause, Problem};
+use crate::reconcile::run::scope::RunScope;
+use crate::stacks::resolve::export::PROGRAM;
+use crate::stacks::stack::Stacks;
+use crate::state::Record;
+
+/// Tells the planner of the new ones.
+pub(in crate::reconcile::run::targets) fn enter(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    record: &Record,
+    desired: &mut Desired,
+) {
+    for (stack, declared) in
+        stacks.list.iter().zip(&mut desired.stacks).filter(|_| stacks.fallen_back.is_none())
+    {
+        declared.sealed.clear();
+        let past_of = |name: &str| record.service(&ServiceKey::new(stack.project(), name));
+        for (name, files) in &stack.resolved.sealed {
+            for file in &files.secrets {
+                // In the folder of another tool, that tool may have decrypted it.
+                let had = past_of(name)
+                    .filter(|past| past.elsewhere.is_none())
+                    .and_then(|past| past.files.get(file));
+                if had.is_some_and(|id| {
+                    Some(id) == stack.resolved.sources.get(file) || is_sealed(scope, id)
+                }) {
+                    continue;
+                }
+                let all = stack.model().depends_on();
+                let waits = |other: &&String| {
+                    past_of(other).or(past_of(name)).is_none()
+                        && reachable(other, &all).contains(name)
+                };
+                let (service, file, dependents) =
+                    (name.clone(), file.clone(), all.keys().filter(waits).cloned().collect());
+                declared.sealed.push(SealedSecret {
+                    service,
+                    file,
+                    replaces_plain: had.is_some(),
+                    dependents,
+                });
+            }
+        }
+    }
+}
+
+fn is_sealed(scope: RunScope<'_>, object: &str) -> bool {
+    let content = scope.cx.git.content_of(object.trim_end_matches(PROGRAM));
+    content.is_ok_and(|content| sops_ending(&String::from_utf8_lossy(&content)).is_some())
+}
+
+/// Warns of all other ciphertext that containers get or have.
+pub fn warnings(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    desired: &Desired,
+    containers: &[Container],
+) -> Vec<Problem> {
+    let mut all = Vec::new();
+    let mut warn = |name: &str, file: &str, resolution: &str| {
+        let message = format!("{name} gets {file} as it is, encrypted with sops");
+        all.push(Problem::setup(Cause::SealedFile, message, resolution));
+    };
+    for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
+        for (name, files) in &stack.resolved.sealed {
+            let is_new = |file: &&String| {
+                declared.sealed.iter().any(|it| it.service == *name && it.file == **file)
+            };
+            for file in files.secrets.union(&files.others).filter(|file| !is_new(file)) {
+                warn(
+                    name,
+                    file,
+                    "set \"decrypt_files\": true and a decrypt_command, unless the program decrypts it",
+                );
+            }
+        }
+        // A takeover restarts nothing.
+        for Container { compose_service: name, mounts, .. } in
+            containers.iter().filter(|it| it.project == stack.project())
+        {
+            let is_mounted = |file: &&String| {
+                mounts.iter().any(|it| Path::new(&it.source) == scope.top().join(file))
+            };
+            for file in stack.resolved.opened.keys().filter(is_mounted) {
+                let command = format!(
+                    "renew compose {} -- up -d --no-deps --force-recreate {name}",
+                    scope.name()
+                );
+                warn(
+                    name,
+                    file,
+                    &format!("its next container gets the plain text; `{command}` makes one"),
+                );
+            }
+        }
+    }
+    all.dedup();
+    all.retain(|_| !scope.cx.config.acknowledges(Some(scope.service), &Cause::SealedFile));
+    all
+}

@@ -1,0 +1,384 @@
+//! Decides which commit the files that define a stack stay at, while one of its changes waits. Changes
+//! nothing.
+//!
+//! `docker compose up -d` by hand starts whatever the working tree declares, so the compose file of a
+//! waiting major must not get there. But files stay back only in the simple case: as the complete set of
+//! one commit, in which nothing else has changed. An old file would take back a neighbour that has gone
+//! ahead, and would not fit the variables that another service has moved. Compose resolves the old files
+//! to tell which is the case, once for each target.
+//!
+//! After a rollback to a release that was made while a moved tag waited for approval, the compose file may be
+//! that from before the wait. The containers are right.
+
+mod inactive;
+mod new_mounts;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::shared_files::is_same;
+use crate::decide::in_force::Decision;
+use crate::decide::needs::Keys;
+use crate::decide::plan::{Changes, ServiceKey};
+use crate::key_text::KeyText;
+use crate::problem::{Problem, Trouble};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::Target;
+use crate::reconcile::run::targets::difference::redeclared;
+use crate::reconcile::takeover::origin::resolve_at;
+use crate::stacks::model::Model;
+use crate::stacks::source::path_owners::overlaps;
+use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::source::worktree::Moving;
+use crate::stacks::stack::Stack;
+use crate::state::record::pending::{Declaration, InactiveChange, StackFiles};
+use crate::state::{Record, Resolved, ServiceRecord};
+use crate::sys::sha256::sha256;
+
+/// The choice for the stacks whose files are concerned by a wait.
+#[derive(Default)]
+pub struct KeptFiles {
+    /// By [`name_of`].
+    pub stacks: BTreeMap<PathBuf, (StackFiles, Winner)>,
+    /// The paths that follow git whatever waits, because the newer version has won.
+    pub following: BTreeSet<String>,
+}
+
+/// The version of a stack's files that the working tree is to have.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Winner {
+    Older,
+    Newer,
+    /// Nothing speaks for one, so the files move with the others of their service.
+    Either,
+}
+
+impl KeptFiles {
+    /// Decides for each stack.
+    pub fn choose(
+        scope: RunScope<'_>,
+        target: &Target,
+        record: &Record,
+        decision: &Decision,
+    ) -> Result<KeptFiles, Problem> {
+        let mut kept = KeptFiles::default();
+        if decision.on_release.is_empty() && !target.has_waits() {
+            return Ok(kept);
+        }
+        let waiting = redeclared(&target.stacks, &target.desired, record, &decision.on_release);
+        let choice = Choice { scope, target, decision, unmoved: target.unmoved(scope)?, waiting };
+        for stack in target.stacks.list.iter().filter(|stack| choice.concerns(stack)) {
+            let files = older_files(scope, target, stack, record)?;
+            let winner = choice.winner(stack, &files)?;
+            if winner == Winner::Newer && target.desired.changes != Changes::Observed {
+                kept.following.extend(stack.resolved.tracked.keys().cloned());
+                kept.following.extend(&(&record.paths | &files.paths) - &target.stacks.paths());
+            }
+            kept.stacks.insert(name_of(stack), (files, winner));
+        }
+        kept.follow_shared(target);
+        for stack in &target.stacks.list {
+            if kept.is_at_target(stack) && target.desired.changes != Changes::Observed {
+                kept.following.extend(new_mounts::of(scope, stack, record, &choice.unmoved));
+            }
+        }
+        let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
+        staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+        staying.extend(target.waiting.files().cloned());
+        kept.following.retain(|path| !overlaps(&staying, path));
+        Ok(kept)
+    }
+
+    /// Lets each stack follow git that shares a changed file with one which does.
+    fn follow_shared(&mut self, target: &Target) {
+        for _ in 1..target.stacks.list.len() {
+            let mut needed = BTreeSet::new();
+            for stack in &target.stacks.list {
+                if matches!(self.stacks.get(&name_of(stack)), Some((_, Winner::Newer))) {
+                    needed.extend(stack.resolved.tracked.keys().cloned());
+                }
+            }
+            for stack in &target.stacks.list {
+                if let Some((files, winner)) = self.stacks.get_mut(&name_of(stack))
+                    && !files.paths.is_disjoint(&needed)
+                {
+                    *winner = Winner::Newer;
+                    self.following.extend(stack.resolved.tracked.keys().cloned());
+                }
+            }
+        }
+    }
+
+    /// Returns true if the files of a stack with a wait follow git, or have done so in an earlier run.
+    fn is_at_target(&self, stack: &Stack) -> bool {
+        self.stacks.get(&name_of(stack)).is_some_and(|(files, winner)| {
+            *winner == Winner::Newer || files.declares.is_some() && files.paths.is_empty()
+        })
+    }
+
+    /// Adjusts the files that are `moving` with their compose services to this choice.
+    pub fn adjust(&self, mut moving: Moving) -> Moving {
+        if let Moving::AllBut(staying) = &mut moving {
+            staying.retain(|path| !self.following.contains(path));
+        }
+        moving.except(self.staying().flat_map(|files| &files.paths))
+    }
+
+    /// The files that stay behind the target.
+    pub fn staying(&self) -> impl Iterator<Item = &StackFiles> {
+        self.stacks.values().filter(|(_, winner)| *winner == Winner::Older).map(|(files, _)| files)
+    }
+}
+
+/// The facts that are the same for all stacks of a service.
+struct Choice<'a> {
+    scope: RunScope<'a>,
+    target: &'a Target,
+    decision: &'a Decision,
+    unmoved: Unmoved,
+    /// The compose services that stay on a release which git declares otherwise.
+    waiting: Keys,
+}
+
+impl Choice<'_> {
+    fn concerns(&self, stack: &Stack) -> bool {
+        let going_back = self.decision.going_back().cloned().collect();
+        let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
+            || has_any_of(self.target, stack, &going_back);
+        may_stay(stack)
+            && (has_any_of(self.target, stack, &self.waiting)
+                || may_be_behind && self.target.stacks.fallen_back.is_none())
+    }
+
+    fn winner(&self, stack: &Stack, files: &StackFiles) -> Result<Winner, Problem> {
+        let Choice { scope, target, decision, waiting, .. } = self;
+        let Some(older) = &files.declares else {
+            // Without a set to go back to, the files that are left join those that have moved.
+            let mut moved = BTreeSet::from_iter(stack.resolved.tracked.keys().cloned());
+            moved.retain(|path| !self.unmoved.touches(path));
+            let has_begun = target.stacks.fallen_back.is_none()
+                && !moved.is_empty()
+                && !is_same(*scope, &files.commit, &scope.cx.target.id, &moved)?;
+            return Ok(if has_begun { Winner::Newer } else { Winner::Either });
+        };
+        let newer = declarations(stack.model());
+        let mut changed =
+            older.iter().chain(&newer).filter(|one| !older.contains(one) || !newer.contains(one));
+        let mounted = mounted_by_followers(target, &decision.on_release);
+        let is_needed = changed
+            .any(|it| !waiting.contains(&it.key) && !is_observed(target, &it.key))
+            || mounted.iter().any(|path| overlaps(&files.paths, path))
+            || self.has_inactive_change(files);
+        let declares_wait = has_any_of(target, stack, waiting);
+        Ok(
+            if self.is_incomplete(files)
+                || is_needed && (declares_wait || !decision.holds_everything())
+            {
+                Winner::Newer
+            } else if declares_wait {
+                Winner::Older
+            } else {
+                Winner::Either
+            },
+        )
+    }
+
+    /// Returns true if an inactive compose service has got more than an image that is held back.
+    fn has_inactive_change(&self, files: &StackFiles) -> bool {
+        let held = self.waiting.iter().filter_map(|key| self.target.desired.service(key));
+        let held = Vec::from_iter(held.map(|it| InactiveChange::Image(it.image.clone())));
+        !self.decision.holds_everything() && files.inactive.iter().any(|it| !held.contains(it))
+    }
+
+    /// Returns true if one of the files has moved, and cannot come back because another service uses it.
+    fn is_incomplete(&self, files: &StackFiles) -> bool {
+        let ownership = self.scope.cx.worktree.ownership();
+        let mut moved = files.paths.iter().filter(|path| !self.unmoved.touches(path));
+        moved.any(|path| !ownership.others(self.scope.name(), path).is_empty())
+    }
+}
+
+/// Returns true if one of the files has moved that the last run has kept back.
+pub fn is_torn_apart(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+) -> Result<bool, Problem> {
+    for path in kept_by_last_run(target, record) {
+        if !target.unmoved(scope)?.touches(path) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The paths that the last run has kept back from this very target.
+pub fn kept_by_last_run<'r>(target: &Target, record: &'r Record) -> Vec<&'r String> {
+    let mut paths = Vec::new();
+    for stack in target.stacks.list.iter().filter(|_| target.has_waits()) {
+        let files = recorded(stack, record).filter(|files| files.inputs == inputs_of(stack));
+        paths.extend(files.into_iter().flat_map(|files| &files.paths));
+    }
+    paths
+}
+
+/// Returns true if a stack declares one of these compose services, or may have.
+pub fn has_any_of(target: &Target, stack: &Stack, keys: &Keys) -> bool {
+    let mut own = keys.iter().filter(|key| key.project == stack.project());
+    own.any(|key| stack.model().service(&key.service).is_some() || !target.stacks.declares_in(key))
+}
+
+/// Returns false for a stack that has left git, and for renew's own: a person updates that from the
+/// working tree.
+pub fn may_stay(stack: &Stack) -> bool {
+    !stack.resolved.services.is_empty() && !stack.runs_renew()
+}
+
+/// The files that a stack had before the target.
+pub fn older_files(
+    scope: RunScope<'_>,
+    target: &Target,
+    stack: &Stack,
+    record: &Record,
+) -> Result<StackFiles, Problem> {
+    let known = recorded(stack, record);
+    let is_unusable = target.stacks.fallen_back.is_some();
+    if let Some(known) = known.filter(|known| is_unusable || known.inputs == inputs_of(stack)) {
+        return Ok(known.clone());
+    }
+    let mut files = at_target(scope, stack, record);
+    files.release = known.map_or(record.release, |known| known.release);
+    files.commit.clone_from(known.map_or(&record.commit, |known| &known.commit));
+    if is_unusable {
+        return Ok(StackFiles { inputs: String::new(), declares: None, ..files });
+    }
+    if files.commit == scope.cx.target.id || !record.is_release() {
+        return Ok(files);
+    }
+    files.declares = None;
+    match resolve(scope, target, stack, &files.commit) {
+        Ok(Some(older)) => {
+            files.paths = differing_paths(scope, &files.commit, &older, &stack.resolved)?;
+            files.declares = Some(declarations(Model::new(&older.model)));
+            if !files.paths.is_empty() {
+                let commits = [&files.commit, &scope.cx.target.id];
+                files.inactive = inactive::changes(stack, &older, |whole| {
+                    commits.map(|commit| resolve(scope, target, whole, commit))
+                })?;
+            }
+        }
+        Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+        Err(problem) => log::debug!("cannot resolve the stack at {}: {problem}", files.commit),
+        Ok(None) => {}
+    }
+    Ok(files)
+}
+
+/// The entry for a stack whose files are those of the target.
+pub fn at_target(scope: RunScope<'_>, stack: &Stack, record: &Record) -> StackFiles {
+    StackFiles {
+        commit: scope.cx.target.id.clone(),
+        release: record.release,
+        inputs: inputs_of(stack),
+        paths: BTreeSet::new(),
+        inactive: BTreeSet::new(),
+        declares: Some(declarations(stack.model())),
+    }
+}
+
+/// The entry of a stack in a record, unless the service has gone back to an earlier release since.
+pub fn recorded<'r>(stack: &Stack, record: &'r Record) -> Option<&'r StackFiles> {
+    record.pending.files.get(&name_of(stack)).filter(|files| files.release <= record.release)
+}
+
+/// The first compose file of a stack.
+pub fn name_of(stack: &Stack) -> PathBuf {
+    stack.spec.files.first().cloned().unwrap_or_default()
+}
+
+/// Returns true if renew leaves a compose service to a person.
+pub fn is_observed(target: &Target, key: &ServiceKey) -> bool {
+    target.desired.service(key).is_some_and(|declared| declared.policy.changes == Changes::Observed)
+}
+
+fn inputs_of(stack: &Stack) -> String {
+    let Resolved { sources, compose_version, .. } = &stack.resolved;
+    // The entry of an earlier renew says nothing about inactive compose services.
+    let profiles = if inactive::names(&stack.resolved).next().is_some() { " *" } else { "" };
+    sha256(&format!(
+        "{} {} {compose_version}{profiles}",
+        stack.inputs_to_record(),
+        sources.key_text()
+    ))
+}
+
+/// Resolves a stack at a commit, if git still has that.
+fn resolve(
+    scope: RunScope<'_>,
+    target: &Target,
+    stack: &Stack,
+    commit: &str,
+) -> Result<Option<Resolved>, Problem> {
+    let Some(commit) = scope.cx.git.commit(commit)? else { return Ok(None) };
+    let mut older = resolve_at(scope.cx, scope.service, stack, &target.stacks.env, &commit)?;
+    // The ids of mounted images are in no file, so they make no difference between two commits.
+    for (name, service) in stack.model().services() {
+        if let Some(ids) = service.get(ServiceRecord::MOUNTED_IMAGES)
+            && let Some(service) = older.model["services"].get_mut(name)
+        {
+            service[ServiceRecord::MOUNTED_IMAGES] = ids.clone();
+        }
+    }
+    Ok(Some(older))
+}
+
+fn declarations(model: Model<'_>) -> Vec<Declaration> {
+    let services = model.services().map(|(name, service)| Declaration {
+        key: ServiceKey::new(model.project(), name),
+        image: model.image(name, service),
+        definition: model.definition(service),
+        replicas: model.replicas(service),
+    });
+    services.collect()
+}
+
+/// The files that define a stack at an older `commit`, and that the target has otherwise: what compose
+/// reads, sealed files, and the mounts that the target drops.
+fn differing_paths(
+    scope: RunScope<'_>,
+    commit: &str,
+    older: &Resolved,
+    newer: &Resolved,
+) -> Result<BTreeSet<String>, Problem> {
+    let mut defining = older.sources.clone();
+    defining.retain(|path, _| older.opened.contains_key(path) || !newer.sources.contains_key(path));
+    defining.extend(older.tracked.clone());
+    let ceded = &scope.cx.worktree.choice.ceded.paths;
+    let mut paths = BTreeSet::new();
+    for (path, old_id) in defining {
+        let differs = match newer.tracked.get(&path).or(newer.sources.get(&path)) {
+            Some(new_id) => *new_id != old_id,
+            None if ceded.contains(&path) => false,
+            None => {
+                scope.cx.git.differ_in((commit, &scope.cx.target.id), &[path.clone()].into())?
+            }
+        };
+        paths.extend(differs.then_some(path));
+    }
+    // Compose reads a new `.env` although the old files do not name it. A ceded file that git tracks again is
+    // one that they do name.
+    let appearing = newer.tracked.keys().filter(|path| !older.tracked.contains_key(*path));
+    paths.extend(
+        appearing
+            .filter(|path| Path::new(path).ends_with(".env") || ceded.contains(*path))
+            .cloned(),
+    );
+    Ok(paths)
+}
+
+/// The mounted paths of the compose services that are not `left` on the release.
+fn mounted_by_followers(target: &Target, left: &Keys) -> BTreeSet<String> {
+    let followers =
+        target.desired.services().filter(|(key, _)| !left.contains(key) && target.follows_git(key));
+    followers.flat_map(|(_, declared)| declared.files.keys().cloned()).collect()
+}

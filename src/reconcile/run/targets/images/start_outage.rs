@@ -1,0 +1,89 @@
+//! Holds moved tags back while the engine may start no container at all. Each would cost a stack that
+//! still runs, and none can be the fix. Changes no container.
+
+use chrono::{DateTime, Utc};
+
+use crate::decide::in_force::{Waiter, Why};
+use crate::decide::plan::{DesiredService, Registry, ServiceKey};
+use crate::docker::engine::has_start_event;
+use crate::problem::Problem;
+use crate::problem::foreign::engine::least_uptime;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::versions::Versions;
+use crate::state::containers::start_outage::StartOutage;
+
+/// Lists the moved tags that wait. Reads no file and asks nothing unless a tag has moved.
+pub(in crate::reconcile::run::targets) fn waits(
+    at: &Versions<'_>,
+) -> Result<Vec<(Waiter, Why)>, Problem> {
+    let scope = at.scope;
+    let moved = at.desired.services().filter_map(|(key, declared)| moved_tag(at, key, declared));
+    let moved = Vec::from_iter(moved);
+    if moved.is_empty() || scope.is_rollback() || scope.cx.clients.urgency.ignores_windows {
+        return Ok(Vec::new());
+    }
+    let recent = StartOutage::of(&scope.cx.state).filter(|it| it.holds_at(scope.now()));
+    let Some(StartOutage { since, first, .. }) = recent else { return Ok(Vec::new()) };
+    if has_ended(scope, since)? {
+        return Ok(Vec::new());
+    }
+    let since = since.format("%Y-%m-%d %H:%M UTC");
+    let why = Why::StartOutage(format!("neither version of {first} could start at {since}"));
+    Ok(moved.into_iter().map(|waiter| (waiter, why.clone())).collect())
+}
+
+/// Notes that neither version of a compose service has started, unless an earlier outage lasts.
+pub fn begin(scope: RunScope<'_>, key: &ServiceKey) -> Result<(), Problem> {
+    if let Some(earlier) = StartOutage::of(&scope.cx.state)
+        && !has_ended(scope, earlier.since)?
+    {
+        return Ok(());
+    }
+    let first = format!("{}/{}", scope.name(), key.service);
+    StartOutage::new(first, scope.now()).store(&scope.cx.state)
+}
+
+/// Returns true if a container has started since the outage began. The engine soon forgets one that has ended
+/// again, so the file is then removed.
+fn has_ended(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
+    if !has_started_any(scope, since)? {
+        return Ok(false);
+    }
+    if !scope.is_preview()
+        && let Err(problem) = StartOutage::default().store(&scope.cx.state)
+    {
+        log::debug!("{problem}");
+    }
+    Ok(true)
+}
+
+fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
+    let (engine, now) = (scope.cx.clients.engine()?, scope.now());
+    for container in engine.running_containers()? {
+        if least_uptime(&container.status) <= now - since
+            && engine.inspect(&container.id)?.is_some_and(|seen| seen.started_at > Some(since))
+        {
+            return Ok(true);
+        }
+    }
+    Ok(has_start_event(engine, since, now)?)
+}
+
+/// The part of a compose service that a moved tag would change, unless that change has begun or failed.
+fn moved_tag(at: &Versions<'_>, key: ServiceKey, declared: &DesiredService) -> Option<Waiter> {
+    let record = &at.observation.record;
+    let past = record.service(&key).filter(|past| past.image == declared.image)?;
+    let image = at.observation.observed.image_of(&key, &declared.image)?;
+    let is_exempt = record.attempt(&key).is_some() || at.exempt.contains(&key);
+    if is_exempt || !declared.policy.recreate_on.image || past.image_id.is_empty() {
+        return None;
+    }
+    if let Some(build) = image.build_for(declared) {
+        let is_as_released =
+            past.declared() == (&declared.image, &declared.definition, &declared.files);
+        return (build.only_bases_changed && is_as_released).then_some(Waiter::ComposeService(key));
+    }
+    let has_moved = image.registry == Registry::Newer && declared.policy.fetch.follows()
+        || image.local_id.is_some() && !image.is(&past.image_id);
+    has_moved.then_some(Waiter::ImageOf(key))
+}

@@ -1,0 +1,150 @@
+//! Decides where the local tags of a service belong: on the image in force. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::{Action, Builder, Changes, ContainerState, ImageFact, Lifetime};
+use crate::problem::Problem;
+use crate::reconcile::images::pulled_tags;
+use crate::reconcile::images::tags::as_tag;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::images::local_image::{is_here, parse};
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::Target;
+use crate::state::Record;
+
+/// A tag that has to go to another image.
+pub struct TagMove {
+    pub reference: String,
+    /// The id of that image.
+    pub id: String,
+    pub kind: MoveKind,
+}
+
+pub enum MoveKind {
+    /// To an image that renew has built, new or old.
+    Built,
+    /// To a pulled image that waits for it.
+    Forward,
+    /// Back to the pulled image of the release.
+    Back,
+}
+
+/// Lists the moves that are due before `actions` are taken.
+pub fn moves(
+    scope: RunScope<'_>,
+    target: &Target,
+    observation: &Observation,
+    actions: &[Action],
+) -> Result<Vec<TagMove>, Problem> {
+    let staying = staying(target, &observation.record);
+    let mut moves = Vec::new();
+    for (reference, image) in &observation.observed.images {
+        if let Some(id) = image.local_id.clone().filter(|_| image.is_untagged)
+            && !staying.contains_key(reference)
+            && (actions.iter().any(|action| creates_from(action, reference, image))
+                || is_in_force(target, observation, reference, image))
+        {
+            let kind =
+                if is_built(target, reference) { MoveKind::Built } else { MoveKind::Forward };
+            moves.push(TagMove { reference: reference.clone(), id, kind });
+        }
+    }
+    for (reference, id) in staying {
+        let fact = observation.observed.images.get(&reference);
+        if fact.is_some_and(|fact| fact.is(&id) && !fact.is_untagged) || as_tag(&reference).is_err()
+        {
+            continue;
+        }
+        let tagged = scope.cx.clients.observed_image(&parse(&reference)?)?.map(|image| image.id.0);
+        if tagged.as_ref() == Some(&id) || !is_here(scope.cx.clients, &id)? {
+            continue;
+        }
+        let record = &observation.record;
+        if is_built(target, &reference) {
+            moves.push(TagMove { reference, id, kind: MoveKind::Built });
+        } else if tagged.is_none_or(|tagged| {
+            pulled_tags::may_go_back(scope.cx, scope.name(), record, &reference, &tagged)
+        }) {
+            moves.push(TagMove { reference, id, kind: MoveKind::Back });
+        }
+    }
+    Ok(moves)
+}
+
+/// The tags that the `actions` create containers from, and that already had a newer image than the release when
+/// they were planned. Each comes with the id of that image.
+pub fn moved_by_others<'o>(
+    observation: &'o Observation,
+    actions: &[Action],
+) -> Vec<(&'o str, &'o str)> {
+    let mut tags = Vec::new();
+    for (reference, image) in &observation.observed.images {
+        let mut released = observation.record.image_pairs().filter(|(name, _)| name == reference);
+        if let Some(id) = image.local_id.as_deref().filter(|_| !image.is_untagged)
+            && actions.iter().any(|action| creates_from(action, reference, image))
+            && released.any(|(_, old)| !image.is(old))
+        {
+            tags.push((reference.as_str(), id));
+        }
+    }
+    tags
+}
+
+/// The id of the release's image, by each reference whose compose services all wait. If one of them goes
+/// ahead, the newer image wins.
+fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
+    let keeping = BTreeSet::from_iter(target.decision.withheld_images().map(|(key, _)| key));
+    let mut staying = BTreeMap::new();
+    let mut following = BTreeSet::new();
+    for (key, declared) in target.effective().services() {
+        if declared.policy.changes == Changes::Observed || declared.replicas == 0 {
+            continue;
+        }
+        if target.follows_git(&key) && !keeping.contains(&key) {
+            following.insert(&declared.image);
+        } else if let Some(past) = record.service(&key) {
+            // Two that wait may have different images, if one has gone ahead before.
+            if *staying.entry(past.image.clone()).or_insert(past.image_id.clone()) != past.image_id
+            {
+                following.insert(&past.image);
+            }
+        }
+    }
+    staying.retain(|reference, _| !following.contains(reference));
+    staying
+}
+
+fn is_built(target: &Target, reference: &str) -> bool {
+    let mut users = target.desired.services().filter(|(_, user)| user.image == reference);
+    users.any(|(_, user)| user.policy.builder == Builder::Renew)
+}
+
+fn creates_from(action: &Action, reference: &str, image: &ImageFact) -> bool {
+    action.makes()
+        && action.image.declared.as_deref() == Some(reference)
+        && image.pinned_for(&action.key()).is_none()
+}
+
+/// Returns true if no compose service of a reference has another `image`, so that its tag changes nothing.
+fn is_in_force(
+    target: &Target,
+    observation: &Observation,
+    reference: &str,
+    image: &ImageFact,
+) -> bool {
+    let mut users = target.desired.services().filter(|(_, user)| user.image == reference);
+    users.all(|(key, user)| {
+        let containers = observation.facts_of(&key).filter(|container| match container.state {
+            ContainerState::Absent => false,
+            // A rollback leaves the container of a failed one-shot, for its output.
+            ContainerState::Exited(1..) => user.lifetime == Lifetime::Lasting,
+            _ => true,
+        });
+        let mut ids: Vec<&String> = containers.map(|container| &container.image_id).collect();
+        if ids.is_empty() && user.replicas > 0 {
+            let Some(past) = observation.record.service(&key) else { return false };
+            ids.push(&past.image_id);
+        }
+        ids.iter().all(|id| image.is(id))
+    })
+}

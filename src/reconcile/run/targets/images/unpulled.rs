@@ -1,0 +1,58 @@
+//! Leaves moved tags out of an observation if the run does not pull or deploy them. Changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::{Desired, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::observe::images::aging::present_image;
+use crate::reconcile::observe::images::local_image::is_here;
+use crate::reconcile::run::scope::RunScope;
+use crate::state::Record;
+
+/// Has the compose services of the `unpulled` references keep their images. A rollback does so for
+/// all references: a newer image in a registry must not lift the quarantine that it goes by.
+pub fn keep_images(
+    scope: RunScope<'_>,
+    desired: &Desired,
+    unpulled: &BTreeSet<String>,
+    observation: &mut Observation,
+) -> Result<(), Problem> {
+    let Observation { observed, record, .. } = observation;
+    for stack in &desired.stacks {
+        for (name, declared) in &stack.services {
+            let key = ServiceKey::new(&stack.project, name);
+            if (scope.is_rollback() || unpulled.contains(&declared.image))
+                && let Some(fact) = observed.images.get_mut(&declared.image)
+                && fact.seen_by(&key).registry == Registry::Newer
+                && let Some(past) = record.service(&key)
+                && let Some(tagged) = fact.local_id.clone()
+            {
+                let (clients, containers) = (scope.cx.clients, &observed.containers);
+                let present = present_image(clients, (&key, declared), past, fact, containers)?;
+                let id = present.unwrap_or(tagged);
+                fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Has compose services follow git on the images of their release, as far as those are still here.
+pub fn keep_released<'k>(
+    scope: RunScope<'_>,
+    record: &Record,
+    keys: impl IntoIterator<Item = &'k ServiceKey>,
+    images: &mut BTreeMap<String, ImageFact>,
+) -> Result<(), Problem> {
+    for key in keys {
+        if let Some(past) = record.service(key)
+            && let Some(fact) = images.get_mut(&past.image)
+            && is_here(scope.cx.clients, &past.image_id)?
+        {
+            let kept = KeptImage { id: past.image_id.clone(), until: KeptUntil::LaterRun };
+            fact.keep(key.clone(), kept);
+        }
+    }
+    Ok(())
+}

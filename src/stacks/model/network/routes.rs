@@ -1,0 +1,124 @@
+//! The ports inside a container to which the host or a proxy sends traffic. Reads no disk.
+
+use serde_json::Value;
+
+use crate::stacks::model::Model;
+use crate::sys::net::ports::{InnerPorts, Port, Protocol};
+
+/// The ports that a compose service names.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Routes {
+    /// Those that it publishes, exposes or gives to a proxy by their numbers.
+    pub named: InnerPorts,
+    /// True if a proxy has a route to it without a number, and so takes a port that the image exposes.
+    pub has_default: bool,
+}
+
+impl Routes {
+    /// Reads the routes of a compose service, and of the one whose network it shares.
+    pub fn of(model: Model<'_>, declared: &Value) -> Routes {
+        let parent = declared["network_mode"].as_str().and_then(|it| it.strip_prefix("service:"));
+        let mut routes = Routes::default();
+        for service in [declared].into_iter().chain(parent.and_then(|name| model.service(name))) {
+            routes.add_published(service);
+            routes.add_proxied(service);
+        }
+        routes
+    }
+
+    /// Returns true if nothing leads to the compose service.
+    pub fn is_empty(&self) -> bool {
+        self.named.is_empty() && !self.has_default
+    }
+
+    /// The ports to which traffic goes in a container that has these `exposed` TCP ports.
+    pub fn ports(&self, exposed: &[u16]) -> InnerPorts {
+        let default = exposed.iter().min().filter(|_| self.has_default);
+        self.named.iter().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
+    }
+
+    fn add_published(&mut self, service: &Value) {
+        for port in service["ports"].as_array().into_iter().flatten() {
+            self.add(&port["target"].to_string(), port["protocol"].as_str().unwrap_or("tcp"));
+        }
+        for port in service["expose"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+            let (numbers, protocol) = port.split_once('/').unwrap_or((port, "tcp"));
+            self.add(numbers, protocol);
+        }
+    }
+
+    /// Knows the labels of Traefik and caddy-docker-proxy, and the variables of nginx-proxy.
+    fn add_proxied(&mut self, service: &Value) {
+        let (mut proxied, environment) = (Routes::default(), &service["environment"]);
+        let mut is_routed = environment["VIRTUAL_HOST"].is_string();
+        proxied.add(environment["VIRTUAL_PORT"].as_str().unwrap_or_default(), "tcp");
+        for (label, value) in service["labels"].as_object().into_iter().flatten() {
+            let (label, value) = (label.to_ascii_lowercase(), value.as_str().unwrap_or_default());
+            if label.starts_with("traefik.") && service["labels"]["traefik.enable"] != "false" {
+                is_routed = true;
+                if label.ends_with(".loadbalancer.server.port") {
+                    proxied
+                        .add(value, if label.starts_with("traefik.udp.") { "udp" } else { "tcp" });
+                }
+            } else if let (true, Some((_, rest))) =
+                (label.starts_with("caddy"), value.split_once("upstreams"))
+            {
+                let number = rest.split(|c: char| !c.is_ascii_digit()).find(|it| !it.is_empty());
+                proxied.add(
+                    number.unwrap_or(if rest.contains("https") { "443" } else { "80" }),
+                    "tcp",
+                );
+            }
+        }
+        self.has_default |= is_routed && proxied.named.is_empty();
+        self.named.extend(proxied.named);
+    }
+
+    fn add(&mut self, numbers: &str, protocol: &str) {
+        if let (Some(numbers), Some(protocol)) =
+            (Port::numbers(numbers.trim()), Protocol::named(protocol))
+        {
+            self.named.extend(numbers.map(|number| (number, protocol)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn published_and_routed_ports_are_found() {
+        let model = json!({ "services": { "vpn": { "ports": [{ "target": 9091 }] } } });
+        let port = "traefik.http.services.a.loadBalancer.server.port";
+        for (service, numbers, has_default) in [
+            (
+                json!({ "ports": [{ "target": 53, "published": "5353", "protocol": "udp" }] }),
+                vec![53],
+                false,
+            ),
+            (json!({ "expose": ["80-81", "53/udp"] }), vec![53, 80, 81], false),
+            (json!({ "labels": { port: "3000" } }), vec![3000], false),
+            (json!({ "labels": { port: "3000", "traefik.enable": "false" } }), vec![], false),
+            (json!({ "labels": { "traefik.enable": "true" } }), vec![], true),
+            (
+                json!({ "labels": { "caddy_0.reverse_proxy": "{{upstreams http 8080}}" } }),
+                vec![8080],
+                false,
+            ),
+            (json!({ "labels": { "caddy.reverse_proxy": "{{upstreams}}" } }), vec![80], false),
+            (
+                json!({ "environment": { "VIRTUAL_HOST": "a", "VIRTUAL_PORT": "81" } }),
+                vec![81],
+                false,
+            ),
+            (json!({ "network_mode": "service:vpn" }), vec![9091], false),
+        ] {
+            let routes = Routes::of(Model::new(&model), &service);
+            let found: Vec<u16> = routes.named.iter().map(|(number, _)| *number).collect();
+            assert_eq!((found, routes.has_default), (numbers, has_default), "{service}");
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The paths of the host that a compose service gets as bind mounts. Reads no disk.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::mounts::clean;
+use super::opened;
+use crate::decide::plan::MountSource;
+use crate::stacks::model::Model;
+use crate::stacks::model::dollars::plain;
+
+/// The host paths that the containers of a `definition` get as binds, by their path in the container. That includes
+/// the files of secrets and configs, but none that renew decrypts.
+pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
+    let (service, mut binds) = (&definition["service"], BTreeMap::new());
+    for (target, source) in Model::new(definition).mounts(service).declared {
+        if let MountSource::Bind(path) = source {
+            binds.insert(target, path);
+        }
+    }
+    for section in ["secrets", "configs"] {
+        for usage in service[section].as_array().into_iter().flatten() {
+            let file = &definition[section][usage["source"].as_str().unwrap_or_default()]["file"];
+            binds.extend(file.as_str().map(|file| (target_of(section, usage), plain(file))));
+        }
+    }
+    let opened = opened::of_definition(definition);
+    binds.retain(|_, path| !opened.contains_key(path));
+    binds
+}
+
+/// The path in the container of a `usage` in the `section` `secrets` or `configs` of a service.
+pub fn target_of(section: &str, usage: &Value) -> String {
+    let folder = if section == "secrets" { "/run/secrets" } else { "/" };
+    let name = usage["target"].as_str().or(usage["source"].as_str()).unwrap_or_default();
+    clean(&Path::new(folder).join(plain(name)).to_string_lossy())
+}

@@ -1,0 +1,51 @@
+//! The configs and secrets of a definition, as files of its containers. Pure.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::mounts::clean;
+use super::opened;
+use crate::stacks::model::dollars::plain;
+use crate::stacks::model::variables;
+
+/// A config or a secret. It has no `Debug`, which would print the latter.
+pub struct GivenFile {
+    /// Its place in the compose file, such as `secrets.password`.
+    pub key: String,
+    pub supply: Supply,
+}
+
+/// The way in which compose gives a container a file (docker/compose `pkg/compose/secrets.go`).
+pub enum Supply {
+    /// It mounts this path of the host.
+    Mounted(String),
+    /// It copies this content into the container.
+    Copied(String),
+}
+
+/// Lists them by their paths in the container. Empty content is left out, since compose does not copy it.
+pub fn of_definition(definition: &Value) -> BTreeMap<String, GivenFile> {
+    let service = &definition["service"];
+    let mut files = BTreeMap::new();
+    for (section, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
+        for usage in service[section].as_array().into_iter().flatten() {
+            let name = usage["source"].as_str().unwrap_or_default();
+            let entry = &definition[section][name];
+            let supply = match (opened::path_of(entry), variables::content(entry)) {
+                (_, Some(content)) if !content.is_empty() => Supply::Copied(content),
+                (Some(path), _) => Supply::Mounted(path),
+                (None, _) => continue,
+            };
+            let target = Path::new(folder).join(plain(usage["target"].as_str().unwrap_or(name)));
+            let key = format!("{section}.{name}");
+            files.insert(clean(&target.to_string_lossy()), GivenFile { key, supply });
+        }
+    }
+    // A volume with the same target takes the place.
+    for volume in service["volumes"].as_array().into_iter().flatten() {
+        files.remove(&clean(&plain(volume["target"].as_str().unwrap_or_default())));
+    }
+    files
+}

@@ -1,0 +1,186 @@
+//! The mounts that a model declares. Only [`writable`] reads the disk, to follow symbolic links.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::decide::plan::{MountSource, Mounts, Parent};
+use crate::stacks::model::dollars::{escaped, plain};
+use crate::stacks::model::sharing::volumes_from;
+use crate::stacks::model::{Model, referred};
+use crate::sys::disk::fs::real;
+use crate::sys::disk::path::normal;
+
+impl Model<'_> {
+    /// Lists the mounts of a service, with bind sources as they are written.
+    pub fn mounts(&self, service: &Value) -> Mounts {
+        let mut mounts = Mounts::default();
+        for volume in service["volumes"].as_array().into_iter().flatten() {
+            let source = volume["source"].as_str().map(plain).unwrap_or_default();
+            let target = volume["target"].as_str().map(plain).unwrap_or_default();
+            let source = match volume["type"].as_str().unwrap_or_default() {
+                "volume" if source.is_empty() => MountSource::Anonymous(String::new()),
+                "volume" => MountSource::Volume(self.real_name("volumes", &source)),
+                "bind" => MountSource::Bind(source),
+                kind => MountSource::Other(kind.to_owned()),
+            };
+            mounts.declared.insert(clean(&target), source);
+        }
+        let in_memory = match &service["tmpfs"] {
+            Value::String(entry) => vec![entry.as_str()],
+            list => list.as_array().into_iter().flatten().filter_map(Value::as_str).collect(),
+        };
+        for entry in in_memory {
+            let target = entry.split(':').next().unwrap_or(entry);
+            mounts.declared.insert(clean(&plain(target)), MountSource::Other("tmpfs".to_owned()));
+        }
+        for parent in volumes_from(service) {
+            match parent {
+                Parent::Container(_) => mounts.borrows_elsewhere = true,
+                Parent::Service(name) => mounts.borrowed_from.extend([name]),
+            }
+        }
+        mounts
+    }
+
+    /// Lists the paths of the host whose content a service gets: bind sources, the folders behind
+    /// volumes, the files of configs and secrets, and a seccomp profile with its `seccomp=`.
+    pub fn host_sources(&self, service: &Value) -> Vec<String> {
+        let volumes = service["volumes"].as_array().into_iter().flatten();
+        let mut paths: Vec<&str> = volumes.filter_map(|one| host_path(*self, one)).collect();
+        for section in ["configs", "secrets"] {
+            for name in referred(&service[section]) {
+                paths.extend(self.top(section, &name)["file"].as_str());
+            }
+        }
+        for option in service["security_opt"].as_array().into_iter().flatten() {
+            paths.extend(option.as_str().filter(|option| seccomp_profile(option).is_some()));
+        }
+        paths.into_iter().map(plain).collect()
+    }
+}
+
+/// The file that an entry of `security_opt` names. Compose reads it when it creates a container,
+/// relative to the project directory (docker/compose `pkg/compose/create.go`).
+pub fn seccomp_profile(option: &str) -> Option<&str> {
+    let file = option.strip_prefix("seccomp")?.strip_prefix(['=', ':'])?;
+    (!["unconfined", "builtin"].contains(&file)).then_some(file)
+}
+
+/// The path of the host behind a bind, or behind a volume that is backed by a folder.
+pub(super) fn host_path<'m>(model: Model<'m>, mount: &'m Value) -> Option<&'m str> {
+    let source = mount["source"].as_str()?;
+    let path = match mount["type"].as_str()? {
+        "bind" => source,
+        "volume" => model.top("volumes", source)["driver_opts"]["device"].as_str()?,
+        _ => return None,
+    };
+    Path::new(path).is_absolute().then_some(path)
+}
+
+/// Lists the host paths that the services can write, through binds or volumes backed by a folder.
+pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
+    model.services().flat_map(|(_, service)| writable_by(model, service)).collect()
+}
+
+/// The same for one service.
+pub fn writable_by(model: Model<'_>, service: &Value) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for volume in service["volumes"].as_array().into_iter().flatten() {
+        if let Some(path) = host_path(model, volume).filter(|_| volume["read_only"] != true) {
+            paths.push(real(Path::new(&plain(path))));
+        }
+    }
+    paths
+}
+
+/// Normalises a path inside a container to the form that the engine reports.
+pub fn clean(target: &str) -> String {
+    normal(&Path::new("/").join(target)).to_string_lossy().into_owned()
+}
+
+/// Mounts a host path or an existing volume at `target`, in the service at a `pointer` of a model or a
+/// definition.
+pub fn set_source(whole: &mut Value, pointer: &str, target: &str, source: &str) {
+    let is_bind = source.starts_with('/');
+    if !is_bind {
+        whole["volumes"][source] = json!({ "name": source, "external": true });
+    }
+    let Some(service) = whole.pointer_mut(pointer) else { return };
+    let mut mounts = service["volumes"].as_array().cloned().unwrap_or_default();
+    let is_there =
+        |mount: &Value| clean(&plain(mount["target"].as_str().unwrap_or_default())) == target;
+    if !mounts.iter().any(is_there) {
+        mounts.push(json!({ "target": escaped(target) }));
+    }
+    let (kind, other) = if is_bind { ("bind", "volume") } else { ("volume", "bind") };
+    for mount in mounts.iter_mut().filter(|it| is_there(it)).filter_map(Value::as_object_mut) {
+        mount.remove(other);
+        mount.extend([("type".into(), json!(kind)), ("source".into(), escaped(source))]);
+    }
+    service["volumes"] = mounts.into();
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use serde_json::json;
+
+    use super::{Model, writable};
+
+    #[test]
+    fn the_mounts_of_a_model_are_listed() {
+        let model = json!({
+            "name": "p",
+            "services": {"s": {
+                "volumes": [
+                    {"type": "volume", "source": "data", "target": "/data/"},
+                    {"type": "volume", "source": "other", "target": "/other"},
+                    {"type": "volume", "target": "/anonymous"},
+                    {"type": "bind", "source": "/no/such/$$dir", "target": "/b/../bind"},
+                    {"type": "tmpfs", "target": "/tmp"}
+                ],
+                "tmpfs": ["/run:size=1m"],
+                "volumes_from": ["x:ro", "container:y"]
+            }},
+            "volumes": {"data": {"name": "p_data"}}
+        });
+        let mounts = Model::new(&model).mounts(&model["services"]["s"]);
+        let found: Vec<String> =
+            mounts.declared.iter().map(|(target, source)| format!("{target} {source}")).collect();
+        assert_eq!(
+            found,
+            [
+                "/anonymous an anonymous volume",
+                "/bind /no/such/$dir",
+                "/data volume p_data",
+                "/other volume p_other",
+                "/run a tmpfs",
+                "/tmp a tmpfs",
+            ]
+        );
+        assert!(mounts.borrows_elsewhere && mounts.borrowed_from.contains("x"));
+    }
+
+    #[test]
+    fn the_writable_mounts_of_a_model_are_listed() {
+        let model = json!({
+            "services": {"s": {"volumes": [
+                {"type": "bind", "source": "/no/such", "target": "/a"},
+                {"type": "bind", "source": "/no/other", "target": "/b", "read_only": true},
+                {"type": "volume", "source": "folder", "target": "/c"},
+                {"type": "volume", "source": "data", "target": "/d"},
+                {"type": "volume", "source": "memory", "target": "/e"},
+                {"type": "volume", "target": "/f"}
+            ]}},
+            "volumes": {
+                "folder": {"driver_opts": {"type": "none", "o": "bind", "device": "/no/folder"}},
+                "data": {"name": "p_data"},
+                "memory": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}
+            }
+        });
+        let expected = ["/no/such", "/no/folder"].map(PathBuf::from);
+        assert_eq!(writable(Model::new(&model)), expected);
+    }
+}
