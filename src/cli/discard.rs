@@ -11,7 +11,7 @@ use super::restore::COPY;
 use crate::config::ConfigFile;
 use crate::problem::Problem;
 use crate::reconcile::{self, bytes};
-use crate::status::DataPart;
+use crate::status::SnapshotPart;
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
 
@@ -46,7 +46,7 @@ struct Discarded {
     /// The name of the service.
     name: String,
     /// The copies that were deleted.
-    deleted: Vec<DataPart>,
+    deleted: Vec<SnapshotPart>,
 }
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
@@ -67,7 +67,10 @@ fn discard(usable: &UsableConfig, name: &str, copy: Option<&str>) -> Result<Disc
     for copy in &deleted {
         audit::record(&usable.config, "discard", name, &copy.path.display().to_string());
     }
-    Ok(Discarded { name: name.to_owned(), deleted: deleted.iter().map(DataPart::from).collect() })
+    Ok(Discarded {
+        name: name.to_owned(),
+        deleted: deleted.iter().map(SnapshotPart::from).collect(),
+    })
 }
 
 fn describe(Discarded { name, deleted }: &Discarded) -> Vec<String> {

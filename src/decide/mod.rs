@@ -3,7 +3,6 @@
 
 pub(crate) mod answers;
 pub(crate) mod closure;
-pub(crate) mod data;
 pub mod duration;
 pub(crate) mod failure;
 pub mod gate;
@@ -18,6 +17,7 @@ pub mod repeat;
 pub(crate) mod rollback;
 pub(crate) mod served;
 pub(crate) mod settings;
+pub(crate) mod snapshots;
 pub(crate) mod timing;
 pub(crate) mod verdict;
 pub(crate) mod version;

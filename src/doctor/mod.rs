@@ -2,7 +2,6 @@
 
 mod clock;
 mod container;
-mod data;
 mod external;
 mod files;
 mod finding;
@@ -18,6 +17,7 @@ mod repository;
 mod rivals;
 mod runners;
 mod self_update;
+mod snapshots;
 mod stacks;
 mod tools;
 mod unmounted_data;
@@ -44,7 +44,7 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     container::check,
     files::state,
     files::disks,
-    data::check,
+    snapshots::check,
     unmounted_data::check,
     files::env_files,
     notices::check,

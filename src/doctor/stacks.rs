@@ -54,7 +54,7 @@ fn of_service(
         findings.extend(unlisted.map(|problem| Finding::warn("overrides", problem)));
     }
     findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
-    findings.extend(facts.covers.iter().map(super::data::of_cover));
+    findings.extend(facts.covers.iter().map(super::snapshots::of_cover));
     findings.extend(facts.references.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.extra_networks.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.broken_checks.iter().map(|it| Finding::warn("verify", it.clone())));

@@ -7,8 +7,8 @@ use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
 use crate::config::sections::notify::TITLE;
 use crate::events::{EventLevel, EventLine, EventName};
-use crate::state::data::in_brief;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
+use crate::state::snapshots::in_brief;
 use crate::text::sanitize::{one_line, short_id};
 
 /// Length at which the title is cut. A header of a mail ends at 998 (RFC 5322, section 2.1.1).

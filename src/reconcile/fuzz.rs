@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::decide::data::databases;
 use crate::decide::plan::Policy;
+use crate::decide::snapshots::databases;
 use crate::decide::waves::waves;
 use crate::fuzz::{Parser, seen, text};
 use crate::git::is_plain;
 use crate::problem::foreign::compose as foreign;
-use crate::reconcile::data::places::targets_of;
+use crate::reconcile::snapshots::places::targets_of;
 use crate::stacks::model::network::addresses::fixes_an_address;
 use crate::stacks::model::network::ports::published;
 use crate::stacks::model::storage::mounts;
@@ -43,7 +43,7 @@ pub(crate) const PARSERS: &[Parser] = &[
     },
     Parser {
         name: "database-variable",
-        sources: &["decide/data/databases.rs"],
+        sources: &["decide/snapshots/databases.rs"],
         words: &["postgres://", "host=", "@tcp(", ":5432", "[::1]", "%2F"],
         pace_us: 60,
         read: database_variable,
@@ -56,7 +56,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "stacks/resolve/unset_variables.rs",
             "stacks/resolve/export/selection.rs",
             "stacks/resolve/export/needed.rs",
-            "reconcile/data/places.rs",
+            "reconcile/snapshots/places.rs",
         ],
         words: &[
             "env_file: ",

@@ -7,8 +7,9 @@
 //! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`, `watch`: one run of one service, step by step; the outages that fail no run.
+//! - `moved_data`: data whose place has changed, and where a rollback finds it.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
-//! - `data`: snapshots of users' data, and their restore.
+//! - `snapshots`: copies users' data before a change, and restores it.
 //! - `scripts`: runs `pre_script` and `clean_script`.
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
@@ -20,12 +21,12 @@
 
 mod apply;
 mod context;
-mod data;
 mod engine_events;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handover;
 mod images;
+mod moved_data;
 mod observe;
 mod operator;
 mod pass;
@@ -34,12 +35,11 @@ mod record;
 mod report;
 mod run;
 mod scripts;
+mod snapshots;
 mod takeover;
 mod verify;
 mod watch;
 
-pub(crate) use data::cover::Cover;
-pub(crate) use data::places::unmounted_entries;
 pub(crate) use engine_events::listen_and_watch;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
@@ -49,10 +49,10 @@ pub(crate) use observe::images::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub(crate) use operator::approve::approve;
 pub use operator::by_hand::ByHand;
-pub(crate) use operator::data::{discard, restore, rollback_with_data};
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::push::PushIntake;
+pub(crate) use operator::snapshots::{discard, restore, rollback_with_data};
 pub use operator::{follow, retry, rollback};
 pub use pass::round::{CurrentRound, Round};
 pub use pass::syncing::{Pass, sync};
@@ -61,6 +61,8 @@ pub use pass::{PassRequest, Restart, Synced, plan};
 pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use run::pause::describe as pause_in_words;
+pub(crate) use snapshots::cover::Cover;
+pub(crate) use snapshots::places::unmounted_entries;
 pub(crate) use verify::coverage::Gap;
 pub(crate) use watch::watch_checks;
 

@@ -4,11 +4,11 @@
 pub mod accept;
 pub mod approve;
 pub mod by_hand;
-pub mod data;
 mod held_back;
 pub mod inspect;
 pub mod leave;
 pub mod push;
+pub mod snapshots;
 mod typed_files;
 
 use std::collections::BTreeMap;

@@ -3,7 +3,6 @@
 
 pub(crate) mod cache;
 pub(crate) mod containers;
-pub(crate) mod data;
 pub(crate) mod events;
 #[cfg(test)]
 pub(crate) mod fuzz;
@@ -17,11 +16,11 @@ pub mod releases;
 pub(crate) mod repository;
 pub(crate) mod runs;
 pub(crate) mod self_update;
+pub(crate) mod snapshots;
 mod storage;
 
 pub use cache::footprint::Footprint;
 pub use cache::{Resolved, UnsetVariable};
-pub use data::{CopyStage, DataCopy, DataRecord};
 pub use events::{event_log, event_summary, reported};
 pub use history::History;
 pub(crate) use images::PulledTag;
@@ -44,6 +43,7 @@ pub use repository::local_work::SavedWorkEntry;
 pub use repository::{clean_tree, commits, local_work, pushed};
 pub use runs::{anchors, last_run, pass_problems, skipped};
 pub use self_update::{backup, slot_dir, slots};
+pub use snapshots::{CopyStage, DataCopy, DataRecord};
 pub use storage::dir::{STACKS_MAX, StateDir};
 pub use storage::locks::ServiceLock;
 pub(crate) use storage::store::Loaded;

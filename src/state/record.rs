@@ -25,8 +25,8 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::data::DataRecord;
 use super::images::Images;
+use super::snapshots::DataRecord;
 use super::storage::file::{FileFormat, is_zero};
 use super::storage::{checksum, file};
 use crate::decide::plan::ServiceKey;

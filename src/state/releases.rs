@@ -7,9 +7,9 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use super::data::REGRET;
 use super::record::Record;
 use super::record::projects::{Projects, ServiceRecord};
+use super::snapshots::REGRET;
 use super::storage::dir::StateDir;
 use super::storage::file;
 use super::storage::file::StateFile;

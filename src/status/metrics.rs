@@ -59,9 +59,9 @@ const PER_SERVICE: &[ServiceMetric] = &[
     ("service_overdue_timestamp_seconds", "Third scheduled time after the last run.",
         |facts| facts.overdue_at().map(seconds)),
     ("snapshot_bytes", "Size of the snapshots of its data.",
-        |facts| Some(facts.copy_bytes(|copy| copy.set_aside_at().is_none()))),
+        |facts| Some(facts.snapshot_bytes(|copy| copy.set_aside_at().is_none()))),
     ("set_aside_bytes", "Size of the copies of its data that restores have set aside.",
-        |facts| Some(facts.copy_bytes(|copy| copy.set_aside_at().is_some()))),
+        |facts| Some(facts.snapshot_bytes(|copy| copy.set_aside_at().is_some()))),
     ("changes_total", "Changes that were made.",
         |facts| Some(facts.totals.changes as f64)),
     ("failures_total", "Failures, without their repetitions.",
@@ -220,7 +220,7 @@ impl Facts<'_> {
                 .any(|pending| pending.reason == Known(Reason::Quarantined))
     }
 
-    fn copy_bytes(&self, is_counted: fn(&&DataCopy) -> bool) -> f64 {
+    fn snapshot_bytes(&self, is_counted: fn(&&DataCopy) -> bool) -> f64 {
         self.stored.record.data.listed().filter(is_counted).map(|it| it.bytes).sum::<u64>() as f64
     }
 

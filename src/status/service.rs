@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::answer_parts::AnswersPart;
 use super::attention::Attention;
-use super::data::{DataPart, OrderPart, ShownCopies};
+use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
 use crate::answers::ServiceAnswers;
 use crate::config::Service;
 use crate::config::value::name::ServiceName;
@@ -62,7 +62,7 @@ pub struct ServiceStatus {
     /// What became of it, if it has left the configuration.
     pub(crate) removal: Option<String>,
     /// Its snapshots, and the data that was set aside.
-    pub(crate) copies: ShownCopies,
+    pub(crate) copies: ShownSnapshots,
     /// Whether it matches git, and whether it works.
     pub(crate) answers: ServiceAnswers,
     /// True if somebody has asked for it by name.
@@ -108,7 +108,7 @@ pub struct ServicePart<'s> {
     /// The images of that release, or of a failed change that stays.
     images: Vec<ImagePart<'s>>,
     /// The [copies of its data](rules/snapshots.md#where-the-copies-are), the oldest first.
-    data: Vec<DataPart>,
+    data: Vec<SnapshotPart>,
     /// Its last run since the boot.
     last_run: Option<LastRun>,
     /// The newest entry of its history.
@@ -246,7 +246,7 @@ impl ServiceStatus {
         let windows = service.with_settings(&record.settings.latest).windows;
         let history = History::read(state, &name)?;
         Ok(ServiceStatus {
-            copies: ShownCopies::of(state, &name, &record, &history),
+            copies: ShownSnapshots::of(state, &name, &record, &history),
             history,
             record,
             answers,
@@ -475,7 +475,7 @@ impl ServiceStatus {
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),
-            data: self.record.data.listed().map(DataPart::from).collect(),
+            data: self.record.data.listed().map(SnapshotPart::from).collect(),
             last_run: self.last_run,
             last_change: self.last_change().map(|entry| ChangePart {
                 id: entry.id,

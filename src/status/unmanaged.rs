@@ -6,7 +6,7 @@ use std::path::Path;
 use super::attention::Attention;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
-use super::stray_copies;
+use super::stray_snapshots;
 use crate::config::Config;
 use crate::config::discover::{Omission, unclaimed};
 use crate::problem::Cause;
@@ -22,11 +22,11 @@ pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> 
         warnings.push(part.began(left.since));
     }
     for ServiceStatus { name, record, .. } in &host.services {
-        warnings.extend(stray_copies::in_contexts(name, &record.data));
+        warnings.extend(stray_snapshots::in_contexts(name, &record.data));
     }
     for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
         let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
-        warnings.extend(stray_copies::of_removed(name, &rest.unwrap_or_default().data));
+        warnings.extend(stray_snapshots::of_removed(name, &rest.unwrap_or_default().data));
     }
     let is_used = |file: &Path| {
         let mut paths = host.services.iter().flat_map(|service| &service.record.paths);

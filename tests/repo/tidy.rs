@@ -303,7 +303,7 @@ const READS_PROSE: &[(&str, &str)] = &[
     ("decide/plan/detail.rs", "reads the histories of earlier releases"),
     ("state/history.rs", "reads the histories of earlier releases"),
     ("decide/repeat.rs", "makes the fingerprint of a message"),
-    ("state/data.rs", "shortens a line that the history has only as text"),
+    ("state/snapshots.rs", "shortens a line that the history has only as text"),
     ("cli/push/results.rs", "shortens a message for a table"),
     ("cli/why/text.rs", "leaves out the advice to run `renew why`"),
     ("notices/text.rs", "leaves out the advice to look at output that it quotes"),

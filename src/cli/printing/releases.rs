@@ -1,7 +1,7 @@
 //! Formats the releases that a service can go back to.
 
 use crate::stacks::source::target::short;
-use crate::state::data::REPLACES;
+use crate::state::snapshots::REPLACES;
 use crate::status::time::minute;
 use crate::status::{KeptImage, KeptRelease};
 use crate::text::sanitize::short_id;

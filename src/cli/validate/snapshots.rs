@@ -23,7 +23,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
                 .about(service.name.as_str())
                 .because(cause)
         };
-        if service.wants_all_data_copied() && !service.copies_all_data() {
+        if service.wants_all_data_copied() && !service.snapshots_all_data() {
             let why = if service.has_peers() { "peers or a lease" } else { "start_first" };
             let message = format!("true does nothing in a service with {why}");
             warnings.push(about(&message, "list the data that is to be copied", &Cause::NoEffect));

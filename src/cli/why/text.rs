@@ -16,8 +16,8 @@ use crate::reconcile::pause_in_words;
 use crate::stacks::source::target::short;
 use crate::state::Release;
 use crate::state::StoredKey::{self, Known};
-use crate::state::data::REPLACES;
 use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
+use crate::state::snapshots::REPLACES;
 use crate::status::time::{ago, minute, took};
 use crate::status::{Condition, Kind, Overview, ServiceStatus};
 

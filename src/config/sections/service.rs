@@ -170,13 +170,13 @@ impl Service {
     }
 
     /// Returns true if that has an effect. A replica must not go back in time, and `start_first` must not stop.
-    pub(crate) fn copies_all_data(&self) -> bool {
+    pub(crate) fn snapshots_all_data(&self) -> bool {
         self.wants_all_data_copied() && !self.has_peers() && !self.starts_first()
     }
 
     /// Returns true if a new image may take a snapshot.
     pub(crate) fn takes_snapshots(&self) -> bool {
-        !self.snapshot.data.is_empty() || self.copies_all_data()
+        !self.snapshot.data.is_empty() || self.snapshots_all_data()
     }
 
     /// Returns true if it has peers or a lease, as one member of a fleet.

@@ -121,7 +121,7 @@ fn true_copies_all_data_unless_a_list_takes_its_place() {
         let [defaults, entry, stack] = [0, 1, 2].map(|at| json!({ "snapshot": values[at] }));
         let both = service(&defaults, entry).with_settings(&[block(stack)]);
         assert_eq!(
-            (both.snapshot.data.join(" "), both.copies_all_data()),
+            (both.snapshot.data.join(" "), both.snapshots_all_data()),
             (list.into(), is_all),
             "{values}"
         );

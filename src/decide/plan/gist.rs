@@ -21,7 +21,7 @@ pub enum Gist {
     /// The containers are taken over, and there is nothing more to say about them.
     Adopted,
     /// The start only ends the stop for a snapshot or a restore.
-    AfterCopy,
+    AfterSnapshot,
     /// The obstacle with this key is in the way.
     Obstacle(String),
     /// Somebody has made the change by hand.

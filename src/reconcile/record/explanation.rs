@@ -8,7 +8,7 @@ use crate::reconcile::report::Baseline;
 /// files that the service uses changed since the previous release.
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
-    for action in tried.iter().filter(|action| action.gist != Gist::AfterCopy) {
+    for action in tried.iter().filter(|action| action.gist != Gist::AfterSnapshot) {
         // A revert leaves the files as the release has them, and still replaces what has failed.
         let failed = baseline.left_by_failure.get(&action.key());
         if failed.is_some()

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::decide::data::DataTies;
-use crate::decide::data::writers::Stays;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::settings::Block;
+use crate::decide::snapshots::DataTies;
+use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;

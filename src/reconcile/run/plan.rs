@@ -11,17 +11,14 @@ use super::scope::RunScope;
 use super::targets::files::stack_files::KeptFiles;
 use super::targets::{Target, predecessors};
 use crate::config::Mode;
-use crate::decide::data::DataTies;
 use crate::decide::in_force::{Decision, Facts, Waiter, Why, decide};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
+use crate::decide::snapshots::DataTies;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::data::members::Members;
-use crate::reconcile::data::survey::{Listed, Survey};
-use crate::reconcile::data::unattended::new_containers;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::health::checks::needed_by;
 use crate::reconcile::preflight::handover_sequence::Turn;
@@ -29,6 +26,9 @@ use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
 use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
 use crate::reconcile::preflight::{Blocked, values};
+use crate::reconcile::snapshots::members::Members;
+use crate::reconcile::snapshots::survey::{Listed, Survey};
+use crate::reconcile::snapshots::unattended::new_containers;
 use crate::reconcile::verify::subject::Outset;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::builds::Sources;
@@ -344,7 +344,7 @@ fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Ve
     for action in actions.iter_mut().filter(|_| !record.data.removed.is_empty()) {
         let (key, is_missing) = (action.key(), action.makes() && action.reason == Reason::Missing);
         if action.starts_again() && record.data.stopped.contains(&key) {
-            action.gist = Gist::AfterCopy;
+            action.gist = Gist::AfterSnapshot;
         } else if is_missing && record.data.removed.contains(&key) && target.restores(&key) {
             action.explain(Gist::WentBack, format!("{BACK}, on the restored data"));
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::admit::{Admission, Course, blocked, way_back};
 use super::change::{extra_networks, overlap};
-use super::copies::outlook;
 use super::finish::summary;
 use super::images::{builds, old_images, pull, skipped_updates};
 use super::opening::{self, Opening};
@@ -12,6 +11,7 @@ use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
+use super::snapshots::outlook;
 use super::targets::{Target, settings};
 use crate::config::Service;
 use crate::config::checks::risks::MOUNT_LESS;

@@ -9,7 +9,7 @@ use chrono::{DateTime, Utc};
 use crate::config::Service;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
-use crate::reconcile::data::traffic::Traffic;
+use crate::reconcile::snapshots::traffic::Traffic;
 use crate::state::runs::compared::Compared;
 use crate::state::{Record, ServiceLock, StateDir};
 use RunKind::*;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::settings::StackSettings;
 use crate::decide::plan::ServiceKey;
-use crate::state::data::ChosenCopies;
+use crate::state::snapshots::ChosenSnapshots;
 use crate::state::storage::file::is_zero;
 use crate::state::{Attempt, Delays, Hold, Probation, Projects, Quarantines};
 
@@ -23,7 +23,7 @@ pub struct RollbackOrder {
     pub(crate) hold: Option<Hold>,
     /// The copies to restore.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub(crate) copies: ChosenCopies,
+    pub(crate) copies: ChosenSnapshots,
     pub(crate) stage: OrderStage,
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Standing {
     pub went_back: bool,
     pub hold: Option<Hold>,
     pub previous_images: BTreeMap<String, BTreeMap<String, Vec<String>>>,
-    pub due: ChosenCopies,
+    pub due: ChosenSnapshots,
     #[serde(skip_serializing_if = "is_zero")]
     pub settings: StackSettings,
 }

@@ -6,9 +6,9 @@ use crate::problem::Problem;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::snapshots::snapshot_need;
 use crate::reconcile::scripts::Scripts;
 
 /// Asks if a running container would stop in order to follow git, or for a snapshot.

@@ -4,21 +4,21 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{blocked, lease, pre_script, preflight};
-use crate::decide::data::{DataTies, Role};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::snapshots::{DataTies, Role};
 use crate::decide::way_on::WayOn;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::data::members::is_of_release;
-use crate::reconcile::data::obstacles::check_users;
-use crate::reconcile::data::users::Users;
 use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::data_back;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::snapshots::data_rollback;
+use crate::reconcile::snapshots::members::is_of_release;
+use crate::reconcile::snapshots::obstacles::check_users;
+use crate::reconcile::snapshots::users::Users;
 use crate::state::{DataCopy, OrderStage, Record};
 
 /// The result of the check.
@@ -200,7 +200,7 @@ impl Clearing {
             return refuse(format!("{} has run since the snapshot", client.compose_service), "");
         }
         if record.order.is_none()
-            && let Some(why) = data_back::late_reason(scope, plan, record, taken)?
+            && let Some(why) = data_rollback::late_reason(scope, plan, record, taken)?
         {
             return refuse(why.to_string(), "");
         }

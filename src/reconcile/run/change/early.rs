@@ -10,9 +10,9 @@ use crate::reconcile::preflight::handover_sequence::new_data;
 use crate::reconcile::preflight::obstacles::before_pull;
 use crate::reconcile::run::admit::{lease, preflight};
 use crate::reconcile::run::backoff;
-use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::snapshots::snapshot_need;
 use crate::stacks::stack::declared;
 use crate::state::Record;
 

@@ -8,15 +8,15 @@ use crate::config::value::choice::FilesAction;
 use crate::decide::plan::ServiceKey;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, ask_for_output};
-use crate::reconcile::data::moves;
-use crate::reconcile::data::unattended::UNATTENDED_MAX;
 use crate::reconcile::images::retain;
+use crate::reconcile::moved_data::moves;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::snapshots::unattended::UNATTENDED_MAX;
 use crate::stacks::stack::upgrade::{PresentService, complete};
-use crate::state::data::REPLACES;
+use crate::state::snapshots::REPLACES;
 use crate::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
     RollbackOrder, ServiceRecord, Standing, keep_networks, releases,

@@ -8,20 +8,20 @@ use chrono::TimeDelta;
 use super::todo::Todo;
 use super::{Applying, Part};
 use crate::config::Mode;
-use crate::decide::data::Role;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ContainerState, Gist, ServiceKey, Step};
+use crate::decide::snapshots::Role;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
-use crate::reconcile::data::members::is_of_release;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::snapshots::snapshot_need;
+use crate::reconcile::snapshots::members::is_of_release;
 use crate::stacks::model::STOP_GRACE;
 use crate::state::{CopyStage, Record};
 use crate::wait::Resumable;
@@ -100,7 +100,7 @@ pub fn owed(
             && !applied.blocked.contains_key(&key)
     });
     for action in &mut actions {
-        action.explain(Gist::AfterCopy, snapshot_need::FOR_SNAPSHOT.to_owned());
+        action.explain(Gist::AfterSnapshot, snapshot_need::FOR_SNAPSHOT.to_owned());
         applied.verdicts.remove(&action.key());
         applied.tried.retain(|tried| tried.step != Step::Start || tried.key() != action.key());
     }

@@ -12,20 +12,20 @@ use crate::docker::engine::{Container, State};
 use crate::maps::IntoMap;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
-use crate::reconcile::data::copy::{self, Copying};
-use crate::reconcile::data::members::is_of_release;
-use crate::reconcile::data::traffic::Traffic;
-use crate::reconcile::data::{delete_unused, impossible};
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::snapshot_need::{
-    SnapshotPlan, due, restarts, running_job, surveyor, without_snapshot,
-};
-use crate::reconcile::run::copies::{data_record, outlook};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::snapshots::snapshot_need::{
+    SnapshotPlan, due, restarts, running_job, surveyor, without_snapshot,
+};
+use crate::reconcile::run::snapshots::{data_record, outlook};
+use crate::reconcile::snapshots::copy::Copying;
+use crate::reconcile::snapshots::members::is_of_release;
+use crate::reconcile::snapshots::traffic::Traffic;
+use crate::reconcile::snapshots::{copy, delete_unused, impossible};
 use crate::state::{CopyStage, DataCopy, Record};
 use crate::wait::{Halt, Resumable};
 

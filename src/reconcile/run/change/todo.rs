@@ -9,8 +9,8 @@ use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::Extent;
 use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::copies::snapshot_need;
 use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::snapshots::snapshot_need;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::record::extra_network::ExtraNetwork;
 

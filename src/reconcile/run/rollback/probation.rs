@@ -16,7 +16,7 @@ use crate::decide::waves::Dependencies;
 use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::data::moves;
+use crate::reconcile::moved_data::moves;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::health::checks::overlook;

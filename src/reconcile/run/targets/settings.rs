@@ -70,8 +70,8 @@ pub fn unknown_name(name: &str) -> String {
 pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let StackSettings { latest, released } = &record.settings;
     let declared = (latest != released).then(|| scope.configured.with_settings(latest))?;
-    let all =
-        (scope.service.copies_all_data() && !declared.copies_all_data()).then_some("all data");
+    let all = (scope.service.snapshots_all_data() && !declared.snapshots_all_data())
+        .then_some("all data");
     let mut entries = scope.service.snapshot.data.iter().map(String::as_str);
     let dropped =
         entries.find(|entry| !declared.snapshot.data.iter().any(|it| it == entry)).or(all)?;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::value::choice::OnFailure;
-use crate::decide::data::writers::Stays;
 use crate::decide::failure::{self, Fault, Ruling, Verdicts};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
 use crate::decide::rollback::{ChangedServices, tied_to};
+use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::State;
 use crate::maps::IntoMap;
 use crate::problem::{Blame, Cause, Problem};
@@ -16,9 +16,10 @@ use crate::reconcile::preflight::handover_sequence::bound_to;
 use crate::reconcile::run::admit::succession;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::copies::data_back::{self, Change, DataBack, Served};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::snapshots::data_rollback;
+use crate::reconcile::run::snapshots::data_rollback::{Change, DataRollback, Served};
 use crate::reconcile::run::ties::{self, Versions};
 use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::state::Record;
@@ -36,7 +37,7 @@ pub struct Failure {
     /// Those of both that go back with their data.
     pub with_data: Keys,
     /// The snapshot that they have run on.
-    pub data: DataBack,
+    pub data: DataRollback,
 }
 
 /// The consequences of the verdicts of a run.
@@ -71,7 +72,7 @@ pub fn find(
     blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
     let served = served(scope, plan, applied, &failed)?;
     let change = Change { changed: &changed, failed: &faulty, served: &served };
-    let data = data_back::find(scope, plan, record, &change, &tied_to(&blamed, &run.changed))?;
+    let data = data_rollback::find(scope, plan, record, &change, &tied_to(&blamed, &run.changed))?;
     let data = data.unwrap_or_default();
     if data.stays.is_none() {
         run.restorable.clone_from(&data.users);

@@ -12,8 +12,6 @@ pub mod candidates;
 pub mod copy;
 pub mod cover;
 pub mod members;
-pub mod move_over;
-pub mod moves;
 pub mod neighbours;
 pub mod obstacles;
 pub mod outside;
@@ -70,7 +68,7 @@ fn why_impossible(problem: &Problem) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::{CopyStage, DataRecord, delete_unused};
-    use crate::state::data::tests::snapshot;
+    use crate::state::snapshots::tests::snapshot;
     use crate::sys::disk::files::Files;
     use crate::sys::disk::folders::exchange;
 

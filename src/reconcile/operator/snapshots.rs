@@ -14,10 +14,10 @@ use crate::config::Config;
 use crate::docker::engine::Engine;
 use crate::docker::own_container::require_exchange;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::data::obstacles::check_users;
-use crate::reconcile::data::users::Users;
-use crate::state::data::restore_target::release_for;
-use crate::state::data::{ChosenCopies, REPLACES};
+use crate::reconcile::snapshots::obstacles::check_users;
+use crate::reconcile::snapshots::users::Users;
+use crate::state::snapshots::restore_target::release_for;
+use crate::state::snapshots::{ChosenSnapshots, REPLACES};
 use crate::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
 };
@@ -121,7 +121,7 @@ pub(crate) fn restore(
 }
 
 /// The entries of an order for all `parts`; `None` if there are none, or one cannot be restored.
-fn choices(parts: &[DataCopy]) -> Option<ChosenCopies> {
+fn choices(parts: &[DataCopy]) -> Option<ChosenSnapshots> {
     parts.first().filter(|copy| copy.stage != CopyStage::Restoring)?;
     parts.iter().map(DataCopy::choice).collect()
 }

@@ -116,7 +116,7 @@ impl Surveyor<'_> {
         for (data, declaring) in places::find(self.service, &self.stacks.list, self.cx.git)? {
             all.push(Wanted { data, declaring, origin: Origin::Named });
         }
-        if self.service.copies_all_data() {
+        if self.service.snapshots_all_data() {
             let wants = |key: &ServiceKey| {
                 self.service.for_compose_service(&key.service).wants_all_data_copied
             };

@@ -7,13 +7,13 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use crate::problem::Cause;
-use crate::state::data::restore_target::release_for;
+use crate::state::snapshots::restore_target::release_for;
 use crate::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
 use crate::text::size::bytes;
 
 /// The copies of a service, as a person gets to see them.
 #[derive(Debug, Default)]
-pub(crate) struct ShownCopies {
+pub(crate) struct ShownSnapshots {
     /// Those that no later release has followed: snapshots, then data that was set aside, each oldest first.
     pub current: Vec<DataCopy>,
     /// The number and the size of the other snapshots.
@@ -24,13 +24,13 @@ pub(crate) struct ShownCopies {
     pub offered: Option<DataCopy>,
 }
 
-impl ShownCopies {
+impl ShownSnapshots {
     pub(super) fn of(
         state: &StateDir,
         name: &str,
         record: &Record,
         history: &History,
-    ) -> ShownCopies {
+    ) -> ShownSnapshots {
         let mut all = Vec::from_iter(record.data.listed().cloned());
         all.sort_by_key(|copy| (copy.set_aside_at(), copy.taken));
         let last_restore = history.entries.iter().rfind(|entry| !entry.set_aside.is_empty());
@@ -48,7 +48,7 @@ impl ShownCopies {
             all.into_iter().partition(|it| is_current(record, it));
         let (set_aside, snapshots): (Vec<_>, Vec<_>) =
             earlier.iter().partition(|copy| copy.set_aside_at().is_some());
-        ShownCopies {
+        ShownSnapshots {
             current,
             earlier_snapshots: tally(&snapshots, ["snapshot", "snapshots"]),
             earlier_set_aside: tally(&set_aside, ["copy set aside", "copies set aside"]),
@@ -75,7 +75,7 @@ fn tally(parts: &[&DataCopy], [one, many]: [&str; 2]) -> Option<String> {
 
 /// A snapshot, or data that was set aside.
 #[derive(Debug, Serialize)]
-pub(crate) struct DataPart {
+pub(crate) struct SnapshotPart {
     /// Its name for `--copy`.
     id: String,
     /// The volume or folder that it is a copy of.
@@ -96,12 +96,12 @@ pub(crate) struct DataPart {
     left_out: Vec<String>,
 }
 
-impl From<&DataCopy> for DataPart {
-    fn from(copy: &DataCopy) -> DataPart {
+impl From<&DataCopy> for SnapshotPart {
+    fn from(copy: &DataCopy) -> SnapshotPart {
         let (DataCopy { of, path, bytes, release, taken, left_out, .. }, until) =
             (copy.clone(), copy.set_aside_at());
         let kind = if until.is_some() { "set_aside" } else { "snapshot" };
-        DataPart {
+        SnapshotPart {
             id: copy.id(),
             of,
             path,

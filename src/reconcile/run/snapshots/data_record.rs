@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::data_back::{self, Change, Served};
+use super::data_rollback;
+use super::data_rollback::{Change, Served};
 use super::snapshot_need::names;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
@@ -13,15 +14,15 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
 use crate::events::Event;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::data::places::contexts_with_copies;
-use crate::reconcile::data::unattended::{has_served, new_containers};
-use crate::reconcile::data::{delete_unused, restore};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::state::data::REPLACES;
+use crate::reconcile::snapshots::places::contexts_with_copies;
+use crate::reconcile::snapshots::unattended::{has_served, new_containers};
+use crate::reconcile::snapshots::{delete_unused, restore};
+use crate::state::snapshots::REPLACES;
 use crate::state::{CopyStage, DataCopy, DataRecord, OrderStage, Record, Release, releases};
 use crate::sys::container;
 use crate::sys::disk::folders;
@@ -72,7 +73,7 @@ pub fn review(
             .filter(|key| record.attempt(key).is_some())
             .collect();
         let served = Served { if_called: changed.clone(), ..Served::default() };
-        let back = data_back::find(
+        let back = data_rollback::find(
             scope,
             plan,
             record,

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use super::places::folder_of;
 use crate::decide::plan::{Action, Desired, ServiceKey};
 use crate::docker::engine::Engine;
 use crate::problem::Problem;
+use crate::reconcile::snapshots::places::folder_of;
 use crate::stacks::model::storage::data::{Data, written_at};
 use crate::stacks::model::storage::mounts::set_source;
 use crate::stacks::model::{Model, inside};

@@ -5,29 +5,30 @@ use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use super::since_copy::{self, with_neighbourhood};
+use super::since_snapshot;
+use super::since_snapshot::with_neighbourhood;
 use super::snapshot_need::outside_tie;
-use crate::decide::data::Circle;
-use crate::decide::data::writers::{Contact, Proof, Ran, Silences, Stays, Way, Writer};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::snapshots::Circle;
+use crate::decide::snapshots::writers::{Contact, Proof, Ran, Silences, Stays, Way, Writer};
 use crate::events;
 use crate::problem::Problem;
-use crate::reconcile::data::members::is_of_release;
-use crate::reconcile::data::neighbours::takes_calls;
-use crate::reconcile::data::traffic::may_listen;
-use crate::reconcile::data::users::Users;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::withheld::hindrance;
-use crate::state::data::ChosenCopies;
+use crate::reconcile::snapshots::members::is_of_release;
+use crate::reconcile::snapshots::neighbours::takes_calls;
+use crate::reconcile::snapshots::traffic::may_listen;
+use crate::reconcile::snapshots::users::Users;
+use crate::state::snapshots::ChosenSnapshots;
 use crate::state::{CopyStage, DataCopy, Record, pause};
 
 /// The snapshot that a failed change has run on.
 #[derive(Default)]
-pub struct DataBack {
+pub struct DataRollback {
     /// Its copies.
-    pub copies: ChosenCopies,
+    pub copies: ChosenSnapshots,
     /// The changed owners and clients of that data.
     pub users: Keys,
     /// The reason why it does not go back by itself.
@@ -60,7 +61,7 @@ pub fn find(
     record: &Record,
     change: &Change<'_>,
     tied: &Keys,
-) -> Result<Option<DataBack>, Problem> {
+) -> Result<Option<DataRollback>, Problem> {
     let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
     let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
@@ -73,7 +74,7 @@ pub fn find(
     let is_possible = ran.keys().any(|key| change.changed.contains(key))
         && users.foreign_writer.is_none()
         && users.keys().iter().all(|key| hindrance(scope, record, key, None).is_none());
-    let copies: Option<ChosenCopies> = fresh.iter().map(|copy| copy.choice()).collect();
+    let copies: Option<ChosenSnapshots> = fresh.iter().map(|copy| copy.choice()).collect();
     let Some(copies) = copies.filter(|_| is_possible) else { return Ok(None) };
 
     let verdict = if let Some(tie) = outside_tie(scope, plan, &circle)? {
@@ -85,10 +86,10 @@ pub fn find(
     } else if let Some(key) = change.served.surely.intersection(&circle.members).next() {
         Err(Stays::Served(key.clone()))
     } else {
-        let since = since_copy::observe(scope, plan, &circle, ran, taken)?;
+        let since = since_snapshot::observe(scope, plan, &circle, ran, taken)?;
         ties.rule_out_writers(&since).map_err(Stays::Writer)
     };
-    Ok(Some(DataBack {
+    Ok(Some(DataRollback {
         copies,
         users: &circle.members & change.changed,
         stays: verdict.clone().err(),

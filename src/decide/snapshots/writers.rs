@@ -16,7 +16,7 @@ use crate::decide::plan::ServiceKey;
 
 /// What has run since a copy.
 #[derive(Debug, Default)]
-pub(crate) struct SinceCopy {
+pub(crate) struct SinceSnapshot {
     /// The members of its circle that have run, and in which version.
     pub ran: BTreeMap<ServiceKey, Ran>,
     /// The members that have not run.
@@ -228,7 +228,7 @@ impl DataTies {
     ///
     /// # Errors
     /// Fails with the first way for other writes.
-    pub fn rule_out_writers(&self, since: &SinceCopy) -> Result<Silences, Writer> {
+    pub fn rule_out_writers(&self, since: &SinceSnapshot) -> Result<Silences, Writer> {
         // These come first, because a person can find them in the compose file.
         for (key, how) in &since.ran {
             if let Some(way) = self.declared_way(key, *how, since) {
@@ -277,7 +277,7 @@ impl DataTies {
     }
 
     /// Finds a way for writes through a member that the compose file shows.
-    fn declared_way(&self, key: &ServiceKey, how: Ran, since: &SinceCopy) -> Option<Way> {
+    fn declared_way(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<Way> {
         let way_in = || self.reach(key).map(Way::Reach).or_else(|| self.caller(key, how, since));
         let works = |other: &ServiceKey| since.works(other);
         let writes_by_itself = match how {
@@ -295,7 +295,7 @@ impl DataTies {
 
     /// Finds a compose service that works and calls a member. For an unchanged member, the other members
     /// are left out: each of them is asked about by itself.
-    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceCopy) -> Option<Way> {
+    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<Way> {
         let mut members = Keys::from_iter(since.ran.keys().cloned());
         members.retain(|other| {
             how == Ran::Server && since.works(other) && !self.has_role(other, Role::Job)
@@ -311,7 +311,7 @@ impl DataTies {
         key: &ServiceKey,
         how: Ran,
         neighbour: &Neighbour,
-        since: &SinceCopy,
+        since: &SinceSnapshot,
     ) -> bool {
         let of_neighbour = neighbour.key.as_ref().and_then(|other| since.ran.get(other));
         let is_new = matches!(of_neighbour, Some(Ran::Server | Ran::Worker));
@@ -342,7 +342,7 @@ impl DataTies {
     /// Returns true if the ties of a compose service say that it brings no writes: it calls no member that
     /// works, and either calls one that does not, or is there for the members to call. One that others can
     /// reach may be a proxy for which a member merely waits.
-    fn is_excused(&self, key: &ServiceKey, since: &SinceCopy) -> bool {
+    fn is_excused(&self, key: &ServiceKey, since: &SinceSnapshot) -> bool {
         let is_member = |key: &ServiceKey| since.ran.contains_key(key) || since.down.contains(key);
         let mut called = closure(self.calls(key), |next| match is_member(next) {
             true => Keys::new(),
@@ -356,7 +356,7 @@ impl DataTies {
     }
 }
 
-impl SinceCopy {
+impl SinceSnapshot {
     /// Returns true if a member has run, and has not failed.
     fn works(&self, key: &ServiceKey) -> bool {
         self.ran.get(key).is_some_and(|how| !matches!(how, Ran::Failed | Ran::Listening))

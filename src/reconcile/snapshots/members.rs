@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::places::folder_of;
 use super::users::Users;
-use crate::decide::data::{DataTies, Member, Reach, Role, is_proxy};
 use crate::decide::needs::{Edge, Graph, Keys};
 use crate::decide::plan::{Desired, ServiceKey, ties};
+use crate::decide::snapshots::{DataTies, Member, Reach, Role, is_proxy};
 use crate::decide::waves::Condition;
 use crate::docker::engine::{Container, Engine, Inspected, State};
 use crate::problem::Problem;
@@ -22,7 +22,7 @@ use crate::stacks::model::storage::data::{Data, is_anonymous, reaches, written_b
 use crate::stacks::model::{Model, hooks};
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::Record;
-use crate::state::data::Writers;
+use crate::state::snapshots::Writers;
 
 /// The compose services of a service, as a run has them.
 pub struct Members<'a> {

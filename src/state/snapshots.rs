@@ -1,7 +1,7 @@
 //! The part of a record about copies of users' data. Each step is stored before it is taken.
 
+pub(super) mod choice;
 pub(crate) mod restore_target;
-pub(super) mod snapshot_choice;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ pub(super) const REGRET: TimeDelta = TimeDelta::days(7);
 pub(crate) const REPLACES: &str = "replaces the present data with";
 
 /// Copies by their paths, each with the inode that it has to have: an exchange gives a path other data.
-pub(crate) type ChosenCopies = BTreeMap<PathBuf, u64>;
+pub(crate) type ChosenSnapshots = BTreeMap<PathBuf, u64>;
 
 /// Compose services, each with the id of its image; empty for one that did not exist.
 pub(crate) type Writers = BTreeSet<(ServiceKey, String)>;
@@ -45,14 +45,14 @@ pub struct DataRecord {
     pub held: BTreeSet<ServiceKey>,
     /// The copies that are restored once the way back has passed its checks.
     #[serde(skip_serializing_if = "is_zero")]
-    pub due: ChosenCopies,
+    pub due: ChosenSnapshots,
     /// Owners and clients, each with a container beside it or a name for all other callers. The due copies
     /// are restored only if no such pair has talked.
     #[serde(skip_serializing_if = "is_zero")]
     pub silences: BTreeSet<(ServiceKey, String)>,
     /// The copies that are restored only if the old version fails on the present data.
     #[serde(skip_serializing_if = "is_zero")]
-    pub last_resort: ChosenCopies,
+    pub last_resort: ChosenSnapshots,
     /// For each compose service, the sources of its mounts whose data a person has moved, each with its
     /// new place. A volume goes by its name. The project is left out, since a move may rename it.
     #[serde(skip_serializing_if = "is_zero")]

@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::since_copy;
+use super::since_snapshot;
 use super::snapshot_need::{
     SnapshotPlan, data, due, names, new_images, surveyor, without_snapshot,
 };
-use crate::decide::data::writers::{Contact, Ran, Silences, Stays, Writer};
-use crate::decide::data::{Circle, Role};
 use crate::decide::needs::Keys;
+use crate::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
+use crate::decide::snapshots::{Circle, Role};
 use crate::problem::Problem;
-use crate::reconcile::data::survey::Origin;
-use crate::reconcile::data::traffic::may_listen;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::snapshots::survey::Origin;
+use crate::reconcile::snapshots::traffic::may_listen;
 
 /// Enters the snapshot into the plan of a preview. Returns notes on it, on data that it leaves out, and on
 /// the obstacles that a later one would meet.
@@ -143,7 +143,7 @@ fn if_failing(
         };
         ran.insert(key.clone(), how);
     }
-    let mut since = since_copy::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
+    let mut since = since_snapshot::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
     since.outsiders.clear();
     for neighbours in since.neighbours.values_mut() {
         // The held clients still run now.

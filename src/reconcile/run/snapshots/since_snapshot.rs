@@ -1,18 +1,18 @@
-//! Collects the containers that run beside copied data, for `decide::data`. Changes nothing.
+//! Collects the containers that run beside copied data, for `decide::snapshots`. Changes nothing.
 
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::data::writers::{Contact, Outsider, Ran, SinceCopy};
-use crate::decide::data::{Circle, DataTies};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::snapshots::writers::{Contact, Outsider, Ran, SinceSnapshot};
+use crate::decide::snapshots::{Circle, DataTies};
 use crate::problem::Problem;
-use crate::reconcile::data::neighbours::Neighbourhood;
-use crate::reconcile::data::traffic::{Traffic, may_listen};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::snapshots::neighbours::Neighbourhood;
+use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
 
 /// Adds the neighbours to the members of a circle that `ran` since a snapshot was `taken`.
 pub fn observe(
@@ -21,9 +21,10 @@ pub fn observe(
     circle: &Circle,
     ran: BTreeMap<ServiceKey, Ran>,
     taken: DateTime<Utc>,
-) -> Result<SinceCopy, Problem> {
+) -> Result<SinceSnapshot, Problem> {
     with_neighbourhood(scope, plan, taken, |host| {
-        let mut since = SinceCopy { beside: host.beside(&circle.members)?, ..SinceCopy::default() };
+        let mut since =
+            SinceSnapshot { beside: host.beside(&circle.members)?, ..SinceSnapshot::default() };
         since.down = circle.members.iter().filter(|key| !ran.contains_key(key)).cloned().collect();
         for (key, _) in ran.iter().filter(|(_, how)| **how != Ran::Failed) {
             for container in plan.observation.containers_of(key) {
@@ -32,7 +33,7 @@ pub fn observe(
                 *worst = host.outsider(container)?.max(worst.clone());
             }
         }
-        Ok(SinceCopy { ran, ..since })
+        Ok(SinceSnapshot { ran, ..since })
     })
 }
 

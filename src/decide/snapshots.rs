@@ -53,7 +53,7 @@ pub(crate) enum Reach {
 
 /// The compose services whose new image calls for a copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CopyFor {
+pub(crate) enum SnapshotFor {
     OwnersAndClients,
     /// With `start_first`: the stop for a client's copy would end the overlap.
     Owners,
@@ -115,15 +115,16 @@ impl DataTies {
     }
 
     /// Returns true if a new image of this compose service calls for a copy.
-    pub fn needs_copy(&self, key: &ServiceKey, copy_for: CopyFor) -> bool {
+    pub fn needs_snapshot(&self, key: &ServiceKey, snapshot_for: SnapshotFor) -> bool {
         self.is_owner(key)
-            || copy_for == CopyFor::OwnersAndClients && !self.owners_of(key).is_empty()
+            || snapshot_for == SnapshotFor::OwnersAndClients && !self.owners_of(key).is_empty()
     }
 
     /// The data that is connected to these compose services through owners and clients. A proxy with data
     /// takes along what it calls, since it may be a client, but is not stopped for the others.
     pub fn circle(&self, keys: &Keys) -> Circle {
-        let tied = keys.iter().filter(|key| self.needs_copy(key, CopyFor::OwnersAndClients));
+        let tied =
+            keys.iter().filter(|key| self.needs_snapshot(key, SnapshotFor::OwnersAndClients));
         let members = closure(tied.cloned(), |key| {
             let writes = &self.members[key].writes;
             let others = self.select(|other, it| {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::clients::Clients;
-use crate::decide::data::writers::Contact;
 use crate::decide::needs::Keys;
+use crate::decide::snapshots::writers::Contact;
 use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
 use crate::problem::Problem;
 use crate::sys::net::ports::inside::listening;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{Neighbourhood, folders_with_sockets};
-use crate::decide::data::writers::Outsider;
+use crate::decide::snapshots::writers::Outsider;
 use crate::docker::engine::{AddressPool, Container, ContainerId, Visit};
 use crate::problem::Problem;
 

@@ -13,7 +13,7 @@ use super::survey::Part;
 use super::users::Users;
 use crate::clients::Clients;
 use crate::problem::{Cause, Problem};
-use crate::state::data::stamp;
+use crate::state::snapshots::stamp;
 use crate::state::{CopyStage, DataCopy};
 use crate::sys::disk::folders;
 use crate::sys::exec::Job;

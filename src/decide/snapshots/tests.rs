@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use super::writers::{Contact, Neighbour, Outsider, Ran, SinceCopy};
-use super::{CopyFor, DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, is_proxy};
+use super::writers::{Contact, Neighbour, Outsider, Ran, SinceSnapshot};
+use super::{DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, SnapshotFor, is_proxy};
 use crate::decide::needs::{Edge, Graph};
 
 fn key(name: &str) -> ServiceKey {
@@ -82,7 +82,10 @@ fn a_copy_takes_what_is_connected_and_holds_who_can_wait() {
 #[test]
 fn with_start_first_only_an_owner_takes_a_copy() {
     let ties = stack("db /d, web >db");
-    assert_eq!(["db", "web"].map(|it| ties.needs_copy(&key(it), CopyFor::Owners)), [true, false]);
+    assert_eq!(
+        ["db", "web"].map(|it| ties.needs_snapshot(&key(it), SnapshotFor::Owners)),
+        [true, false]
+    );
 }
 
 #[test]
@@ -97,9 +100,13 @@ fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
 
 /// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with
 /// a failed check. The compose services outside the circle all run, in one network with its members.
-fn since_copy(ties: &DataTies, ran: &str, contact: impl Fn(&str, &str) -> Contact) -> SinceCopy {
+fn since_snapshot(
+    ties: &DataTies,
+    ran: &str,
+    contact: impl Fn(&str, &str) -> Contact,
+) -> SinceSnapshot {
     let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed, Ran::Listening];
-    let mut since = SinceCopy::default();
+    let mut since = SinceSnapshot::default();
     for (names, how) in ran.split('|').zip(kinds) {
         since.ran.extend(keys(names).into_iter().map(|key| (key, how)));
     }
@@ -158,7 +165,8 @@ fn without_sight_data_stays_unless_the_ties_clear_everybody() {
         ("db /d, app >db, migrate >db job, tunnel >app", "db | | | | migrate", ""),
     ] {
         let ties = stack(text);
-        let writer = ties.rule_out_writers(&since_copy(&ties, ran, |_, _| Contact::Unknown)).err();
+        let writer =
+            ties.rule_out_writers(&since_snapshot(&ties, ran, |_, _| Contact::Unknown)).err();
         assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");
     }
 }
@@ -179,7 +187,8 @@ fn sight_clears_a_stranger_and_overrules_a_tie() {
         ("app /d, worker /d &x, x", "| | | worker | app", Direct, Err("worker")),
     ] {
         let ties = stack(text);
-        let since = since_copy(&ties, ran, |_, other| if other == "x" { contact } else { Never });
+        let since =
+            since_snapshot(&ties, ran, |_, other| if other == "x" { contact } else { Never });
         let found = ties.rule_out_writers(&since).map(|silences| silences.len());
         let expected = expected.map_err(str::to_owned);
         assert_eq!(found.map_err(|it| it.key.service), expected, "{text}: {ran}");
@@ -210,7 +219,7 @@ fn only_sight_clears_what_has_failed_a_check_and_an_outsider_counts() {
         ("db /d, api >db, x >db", "db || api || x", Seen, gateway, "api"),
     ] {
         let ties = stack(text);
-        let mut since = since_copy(&ties, ran, |_, _| contact);
+        let mut since = since_snapshot(&ties, ran, |_, _| contact);
         since.outsiders = since.ran.keys().map(|key| (key.clone(), outsider.clone())).collect();
         let writer = ties.rule_out_writers(&since).err();
         assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");

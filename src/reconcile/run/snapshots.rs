@@ -1,7 +1,7 @@
 //! What the steps of a run share about copies of data: the need for one, its record, and its return.
 
-pub mod data_back;
 pub mod data_record;
+pub mod data_rollback;
 pub mod outlook;
-pub mod since_copy;
+pub mod since_snapshot;
 pub mod snapshot_need;

@@ -6,23 +6,23 @@ use std::path::PathBuf;
 
 use chrono::TimeDelta;
 
-use super::since_copy::in_demand;
-use crate::decide::data::writers::OutsideTie;
-use crate::decide::data::{Circle, CopyFor, DataTies, Parts, Role};
+use super::since_snapshot::in_demand;
 use crate::decide::in_force::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
+use crate::decide::snapshots::writers::OutsideTie;
+use crate::decide::snapshots::{Circle, DataTies, Parts, Role, SnapshotFor};
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::data::impossible;
-use crate::reconcile::data::obstacles::Trial;
-use crate::reconcile::data::outside::Outside;
-use crate::reconcile::data::survey::{Listed, Origin, Survey, Surveyor};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::snapshots::impossible;
+use crate::reconcile::snapshots::obstacles::Trial;
+use crate::reconcile::snapshots::outside::Outside;
+use crate::reconcile::snapshots::survey::{Listed, Origin, Survey, Surveyor};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
@@ -48,7 +48,7 @@ pub struct SnapshotPlan {
 pub fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
     let RunScope { cx, service, .. } = scope;
     // What `snapshot: true` takes must not fail later, which would block the change.
-    let is_final = service.copies_all_data() && !scope.is_preview();
+    let is_final = service.snapshots_all_data() && !scope.is_preview();
     let trial = if is_final { Trial::Everywhere } else { Trial::InDoubt };
     Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, trial }
 }
@@ -66,10 +66,15 @@ pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, Data
 /// The compose services to which `actions` give an image that calls for a snapshot. Any may, as long as
 /// the listed data is not found.
 pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
-    let copy_for =
-        if scope.service.starts_first() { CopyFor::Owners } else { CopyFor::OwnersAndClients };
+    let snapshot_for = if scope.service.starts_first() {
+        SnapshotFor::Owners
+    } else {
+        SnapshotFor::OwnersAndClients
+    };
     let mut due = new_images(scope, plan, actions);
-    due.retain(|key| data(scope, plan).ok().is_none_or(|(_, ties)| ties.needs_copy(key, copy_for)));
+    due.retain(|key| {
+        data(scope, plan).ok().is_none_or(|(_, ties)| ties.needs_snapshot(key, snapshot_for))
+    });
     due
 }
 
@@ -146,7 +151,7 @@ pub fn outside_tie(
     plan: &Plan,
     circle: &Circle,
 ) -> Result<Option<OutsideTie>, Problem> {
-    if !scope.service.copies_all_data() {
+    if !scope.service.snapshots_all_data() {
         return Ok(None);
     }
     let (listed, ties) = data(scope, plan)?;
@@ -330,7 +335,7 @@ pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
                 pull: false,
                 reason: Reason::Dependent,
                 detail: FOR_SNAPSHOT.to_owned(),
-                gist: Gist::AfterCopy,
+                gist: Gist::AfterSnapshot,
                 image: ImagePair {
                     running: Some(container.image_id.0.clone()),
                     ..ImagePair::default()

@@ -72,7 +72,7 @@ fn failed(why: String, resolution: String) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::{Files, exchange_once};
-    use crate::state::data::tests::snapshot;
+    use crate::state::snapshots::tests::snapshot;
 
     #[test]
     fn a_repeated_exchange_does_not_bring_the_damaged_data_back() {
