@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::sys::exec::Cancel;
 use crate::sys::time::clock::Clock;
 
-/// The shortest pause between two looks at something that may end at any moment.
+/// The shortest pause between two polls of something that may end at any moment.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause, and so the longest time until a waiting run notices a stop.
 pub const PAUSE_MAX: Duration = Duration::from_secs(1);

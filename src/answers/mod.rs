@@ -1,7 +1,7 @@
 //! The one model behind "does my commit run?". It says for each compose service whether it matches git and
 //! whether it works, and sums that up for the commit. Every view and the forge show it.
 //!
-//! Runs store what they have found, and a look at the engine adds the health. This layer only reads.
+//! Runs store what they have found, and a poll of the engine adds the health. This layer only reads.
 
 mod commit;
 mod incident;

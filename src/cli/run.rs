@@ -168,11 +168,11 @@ fn start_daemon(
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    let look = |config: &Config| {
-        let sight = reconcile::look_at_health(&clients(&CLOCK, config, Stop::default()), config);
+    let poll = |config: &Config| {
+        let sight = reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
         sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
     };
-    let ended = daemon::run_with(setup, look, Arc::new(listen));
+    let ended = daemon::run_with(setup, poll, Arc::new(listen));
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {
@@ -210,7 +210,7 @@ fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobRes
     {
         return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
     }
-    // The looks of the round may be older than the fault.
+    // The polls of the round may be older than the fault.
     let round = round.of(&job.config).filter(|_| !job.fault.load(Ordering::SeqCst));
     let own = ServicePass::new(job, job.trigger, cache, round);
     Box::new(ServiceRun { job: job.clone(), cache: Arc::clone(cache), own, healing: None }).resume()

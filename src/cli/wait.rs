@@ -78,9 +78,9 @@ Example:
 
 const EXIT_TIMEOUT: u8 = 4;
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(600);
-/// The shortest time between two looks. On a large host they take at most a fifth of the time.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The time that the engine gets for a look, however little of the timeout is left.
+/// The shortest time between two polls. On a large host they take at most a fifth of the time.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// The time that the engine gets for a poll, however little of the timeout is left.
 const ENGINE_PATIENCE_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Serialize)]
@@ -112,7 +112,7 @@ struct WaitedPart<'s> {
 }
 
 /// The host at one moment.
-struct Look {
+struct Poll {
     status: Overview,
     answer: CommitAnswer,
 }
@@ -127,22 +127,22 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let last = loop {
         let began = clock.monotonic();
         let left = timeout.saturating_sub(began);
-        let look = match look(file, &args.operands, &mut commit, (&signals, left)) {
-            Ok(look) => look,
+        let poll = match poll(file, &args.operands, &mut commit, (&signals, left)) {
+            Ok(poll) => poll,
             Err(problems) => {
                 let status = Overview::of_errors(problems, clock.now());
-                break Look { status, answer: CommitAnswer::pending("") };
+                break Poll { status, answer: CommitAnswer::pending("") };
             }
         };
         let now = clock.monotonic();
-        if look.answer.result == CommitResult::Success || look.answer.needs_person || now >= timeout
+        if poll.answer.result == CommitResult::Success || poll.answer.needs_person || now >= timeout
         {
-            break look;
+            break poll;
         }
-        show(&mut shown, &look, now);
-        let pause = ((now - began) * 4).clamp(LOOK_EVERY, engine::DEADLINE);
+        show(&mut shown, &poll, now);
+        let pause = ((now - began) * 4).clamp(POLL_EVERY, engine::DEADLINE);
         if !signals.sleep(pause.min(timeout - now)) {
-            break look;
+            break poll;
         }
     };
     drop(shown);
@@ -155,12 +155,12 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 }
 
 /// The configuration is loaded each time, since the commit may bring another.
-fn look(
+fn poll(
     file: Option<&ConfigFile>,
     names: &[String],
     commit: &mut AwaitedCommit,
     (signals, left): (&Signals, Duration),
-) -> Result<Look, Vec<Problem>> {
+) -> Result<Poll, Vec<Problem>> {
     let config = load::load(file)?.config;
     let mut survey = Survey::read(&config, SystemClock::default().now(), None);
     if !survey.status.problems.is_empty() {
@@ -191,7 +191,7 @@ fn look(
         false => absence(&config, &host.conditions),
     };
     add_causes(&mut answer, &host.conditions);
-    Ok(Look { status: host, answer })
+    Ok(Poll { status: host, answer })
 }
 
 /// Names the folders that are passed over, and what keeps the host from its work if the commit is no success.
@@ -205,7 +205,7 @@ fn add_causes(answer: &mut CommitAnswer, conditions: &Conditions) {
     }
 }
 
-fn show(shown: &mut LiveLine, Look { status, answer }: &Look, waited: Duration) {
+fn show(shown: &mut LiveLine, Poll { status, answer }: &Poll, waited: Duration) {
     let changes =
         status.services.iter().filter_map(|it| Some((&*it.name, it.answers.change.as_ref()?)));
     let steps = changes.clone().filter_map(|(_, change)| Some(change.steps.last()?.words()));
@@ -216,7 +216,7 @@ fn show(shown: &mut LiveLine, Look { status, answer }: &Look, waited: Duration) 
     }
 }
 
-fn exit_code(Look { status, answer }: &Look) -> u8 {
+fn exit_code(Poll { status, answer }: &Poll) -> u8 {
     match answer.result {
         _ if !status.problems.is_empty() => EXIT_SETUP,
         CommitResult::Success => 0,
@@ -226,7 +226,7 @@ fn exit_code(Look { status, answer }: &Look) -> u8 {
     }
 }
 
-fn print_json(Look { status, answer }: &Look, commit: &AwaitedCommit, exit_code: u8) -> u8 {
+fn print_json(Poll { status, answer }: &Poll, commit: &AwaitedCommit, exit_code: u8) -> u8 {
     let services = status.services.iter();
     let document = Document {
         result: status.problems.is_empty().then_some(answer.result.name()),
@@ -243,7 +243,7 @@ fn print_json(Look { status, answer }: &Look, commit: &AwaitedCommit, exit_code:
     output::print_json(&document, exit_code)
 }
 
-fn print_text(Look { status, answer }: Look, commit: &AwaitedCommit) -> u8 {
+fn print_text(Poll { status, answer }: Poll, commit: &AwaitedCommit) -> u8 {
     if !status.problems.is_empty() {
         return output::print_text("", status.status.problems);
     }

@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::engine_look::{EngineLook, LatestEngineLook};
+use super::engine_poll::{EnginePoll, LatestEnginePoll};
 use crate::decide::timing::scheduler::Request;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::time::clock::Clock;
 
-/// The longest time for which the services of one `renew sync` share a look at the engine.
+/// The longest time for which the services of one `renew sync` share a poll of the engine.
 const IN_PASS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The age beyond which a requested run takes no fact from another, however long it was queued.
 const REQUESTED_AGE_MAX: Duration = Duration::from_secs(10);
 
-/// The age up to which a look tells facts that never change.
+/// The age up to which a poll tells facts that never change.
 const EARLIER_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The time by which a file may be newer than its timestamp says.
@@ -43,7 +43,7 @@ pub enum Freshness {
 pub struct Sharing {
     /// The origin of its facts about the repository.
     pub freshness: Cell<Freshness>,
-    /// The age up to which it uses the looks of others.
+    /// The age up to which it uses the polls of others.
     pub age_max: Cell<Duration>,
     /// Stands in for git and compose in a [`Freshness::Shared`] pass.
     pub no_programs: NoPrograms,
@@ -56,10 +56,10 @@ pub struct Sharing {
     /// For a requested pass, the monotonic time since which the facts of others are as good as its own.
     requested_at: Option<Duration>,
     needed: Cell<Option<Freshness>>,
-    latest: RefCell<Option<Arc<LatestEngineLook>>>,
-    current: RefCell<Option<Arc<EngineLook>>>,
-    /// The looks that were shared when the pass began. Unlike `latest`, they outlast a change.
-    earlier: OnceCell<Arc<LatestEngineLook>>,
+    latest: RefCell<Option<Arc<LatestEnginePoll>>>,
+    current: RefCell<Option<Arc<EnginePoll>>>,
+    /// The polls that were shared when the pass began. Unlike `latest`, they outlast a change.
+    earlier: OnceCell<Arc<LatestEnginePoll>>,
     is_in_pass: Cell<bool>,
 }
 
@@ -75,55 +75,55 @@ impl Sharing {
         self.requested_at
     }
 
-    /// The monotonic time of the oldest look that the pass uses `now`.
+    /// The monotonic time of the oldest poll that the pass uses `now`.
     pub(crate) fn oldest(&self, now: Duration) -> Duration {
         self.requested_at.unwrap_or(now.saturating_sub(self.age_max.get()))
     }
 
-    /// Shares looks at the engine with the other passes of a daemon.
-    pub fn join(&self, latest: &Arc<LatestEngineLook>, age_max: Duration) {
+    /// Shares polls of the engine with the other passes of a daemon.
+    pub fn join(&self, latest: &Arc<LatestEnginePoll>, age_max: Duration) {
         self.latest.replace(Some(Arc::clone(latest)));
         self.age_max.set(age_max);
         self.recall(latest);
     }
 
-    /// Shares them only for [`Sharing::earlier_look`].
-    pub(crate) fn recall(&self, latest: &Arc<LatestEngineLook>) {
+    /// Shares them only for [`Sharing::earlier_poll`].
+    pub(crate) fn recall(&self, latest: &Arc<LatestEnginePoll>) {
         self.earlier.get_or_init(|| Arc::clone(latest));
     }
 
-    /// Shares looks at the engine among the services of this pass.
+    /// Shares polls of the engine among the services of this pass.
     pub fn within_pass(&self) {
         self.join(&Arc::default(), IN_PASS_AGE_MAX);
         self.is_in_pass.set(true);
     }
 
-    /// Chooses the look at the engine for a run whose state was last `written` at this time. A
-    /// look that is older would take back what a later run has found.
+    /// Chooses the poll of the engine for a run whose state was last `written` at this time. A
+    /// poll that is older would take back what a later run has found.
     pub fn begin_run(&self, written: Option<DateTime<Utc>>, clock: &dyn Clock) {
         let latest = self.latest.borrow();
         let oldest = self.oldest(clock.monotonic());
-        let mut look = latest.as_ref().map(|latest| latest.since(oldest, clock));
-        look.take_if(|look| written.is_none_or(|at| at >= look.began_at - FILE_TIME_LAG));
-        self.current.replace(look);
+        let mut poll = latest.as_ref().map(|latest| latest.since(oldest, clock));
+        poll.take_if(|poll| written.is_none_or(|at| at >= poll.began_at - FILE_TIME_LAG));
+        self.current.replace(poll);
     }
 
-    /// The shared look at the engine, while the present run uses one.
-    pub fn engine_look(&self) -> Option<Arc<EngineLook>> {
+    /// The shared poll of the engine, while the present run uses one.
+    pub fn engine_poll(&self) -> Option<Arc<EnginePoll>> {
         self.current.borrow().clone()
     }
 
-    /// A shared look that may be from before a change. It is good only for facts that never change.
-    pub(crate) fn earlier_look(&self, clock: &dyn Clock) -> Option<Arc<EngineLook>> {
+    /// A shared poll that may be from before a change. It is good only for facts that never change.
+    pub(crate) fn earlier_poll(&self, clock: &dyn Clock) -> Option<Arc<EnginePoll>> {
         Some(self.earlier.get()?.since(clock.monotonic().saturating_sub(EARLIER_AGE_MAX), clock))
     }
 
     /// Has the present run ask the engine itself from now on.
-    pub fn end_engine_look(&self) {
+    pub fn end_engine_poll(&self) {
         self.current.take();
     }
 
-    /// Keeps the later runs of this pass from using a look that was taken before now.
+    /// Keeps the later runs of this pass from using a poll that was taken before now.
     pub fn expect_change(&self) {
         self.latest.replace(self.is_in_pass.get().then(Arc::default));
     }

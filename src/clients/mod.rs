@@ -1,7 +1,7 @@
 //! The clients of a pass for the engine, the registries and compose. Each is created on first use.
 
 pub(crate) mod download;
-pub mod engine_look;
+pub mod engine_poll;
 mod fallback;
 pub mod freshness;
 mod lookup_failure;
@@ -233,31 +233,31 @@ impl<'a> Clients<'a> {
     /// # Errors
     /// Fails if the engine cannot be reached. The first result is kept for the whole pass.
     pub fn engine(&self) -> Result<&Engine, Problem> {
-        let engine = self.engine.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.engine(|| self.connect_engine()),
+        let engine = self.engine.get_or_init(|| match self.round.engine_poll() {
+            Some(poll) => poll.engine(|| self.connect_engine()),
             None => self.connect_engine(),
         });
         engine.as_ref().map_err(Problem::clone)
     }
 
-    /// The containers of a project, outgoing ones too, from the round's look while the run uses that.
+    /// The containers of a project, outgoing ones too, from the round's poll while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_containers(&self, project: &str) -> Result<Vec<Container>, Problem> {
-        match self.round.engine_look() {
-            Some(look) => look.containers(self.engine()?, project),
+        match self.round.engine_poll() {
+            Some(poll) => poll.containers(self.engine()?, project),
             None => Ok(self.engine()?.containers_with_outgoing(project)?),
         }
     }
 
-    /// The local image of a reference, from the round's look while the run uses that.
+    /// The local image of a reference, from the round's poll while the run uses that.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn observed_image(&self, reference: &Reference) -> Result<Option<Image>, Problem> {
-        let image = match self.round.engine_look() {
-            Some(look) => return look.image(self.engine()?, reference),
+        let image = match self.round.engine_poll() {
+            Some(poll) => return poll.image(self.engine()?, reference),
             None => self.engine()?.image(reference)?,
         };
         self.inspected.borrow_mut().extend(image.clone().map(|image| (image.id.0.clone(), image)));
@@ -301,8 +301,8 @@ impl<'a> Clients<'a> {
     /// The engine's description of itself, if it answers. Requested once in a pass.
     pub fn info(&self) -> Option<&Info> {
         let ask = || self.engine().ok()?.info().ok();
-        let info = self.info.get_or_init(|| match self.round.engine_look() {
-            Some(look) => look.info.get_or_init(ask).clone(),
+        let info = self.info.get_or_init(|| match self.round.engine_poll() {
+            Some(poll) => poll.info.get_or_init(ask).clone(),
             None => ask(),
         });
         info.as_ref()

@@ -52,7 +52,7 @@ impl Clients<'_> {
         let every = if self.is_healing() { Duration::MAX } else { every };
         let known =
             shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
-        let answer = match (known, self.round.engine_look()) {
+        let answer = match (known, self.round.engine_poll()) {
             (Some(digest), _) => Ok(digest),
             // A `renew sync` that heals before its splay has no cache, and must not ask either.
             (None, _) if self.is_healing() && self.shared.is_none() => Err(LookupFailure {
@@ -60,7 +60,7 @@ impl Clients<'_> {
                 resolution: "wait",
                 kind: LookupFailureKind::Unanswered,
             }),
-            (None, Some(look)) => look.digest(image, here, || self.ask_for_digest(image, here)),
+            (None, Some(poll)) => poll.digest(image, here, || self.ask_for_digest(image, here)),
             (None, None) => self.ask_for_digest(image, here),
         };
         if let Err(unknown) = &answer {

@@ -17,7 +17,7 @@ use crate::state::StateDir;
 /// Listens to the engine that a configuration names, until the listener ends it.
 pub type ListenToEngine = fn(&Config, &FaultListener<'_>) -> Result<(), Problem>;
 
-/// The same, and watches the health checks with the configuration that is in use at each look.
+/// The same, and watches the health checks with the configuration that is in use at each poll.
 pub(crate) type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
     + Send
     + Sync;

@@ -6,7 +6,7 @@ mod config_watch;
 mod discovery;
 mod handlers;
 mod healing;
-mod health_look;
+mod health_poll;
 mod heartbeat;
 mod listener;
 mod log_lines;
@@ -53,7 +53,7 @@ use crate::sys::time::clock::Clock;
 use component_events::ComponentEvents;
 use discovery::Newcomers;
 use healing::ListenAndWatch;
-use health_look::LookAtEngine;
+use health_poll::PollEngine;
 use listener::WebListener;
 use pace::PublishPace;
 use pool::WorkerPool;
@@ -125,7 +125,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
 /// listener that watches it.
 pub(crate) fn run_with(
     setup: Setup<'_>,
-    look: LookAtEngine,
+    poll: PollEngine,
     listen_to_engine: Arc<ListenAndWatch>,
 ) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
@@ -133,7 +133,7 @@ pub(crate) fn run_with(
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = View::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-    let queries = Queries::new(&shared, &clock, look);
+    let queries = Queries::new(&shared, &clock, poll);
     let listener = WebListener::new(&queries, &sender);
     let handler = requests::handler(Arc::clone(&queries), sender.clone());
     listen(&mut supervisor, &config, handler)?;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use chrono::{DateTime, Utc};
 
-use super::health_look::{HealthLook, LookAtEngine};
+use super::health_poll::{HealthPoll, PollEngine};
 use super::view::SharedStatus;
 use crate::config::Config;
 use crate::state::StateDir;
@@ -23,7 +23,7 @@ pub struct Queries {
     pub shared: Arc<SharedStatus>,
     /// The source of time.
     pub clock: Arc<dyn Clock>,
-    engine: Arc<HealthLook>,
+    engine: Arc<HealthPoll>,
     status: SharedAnswer,
     metrics: SharedAnswer,
     page: SharedAnswer,
@@ -35,9 +35,9 @@ impl Queries {
     pub(super) fn new(
         shared: &Arc<SharedStatus>,
         clock: &Arc<dyn Clock>,
-        look: LookAtEngine,
+        poll: PollEngine,
     ) -> Arc<Queries> {
-        let engine = HealthLook::new(look, Arc::clone(clock));
+        let engine = HealthPoll::new(poll, Arc::clone(clock));
         let (status, metrics, page, summary) = Default::default();
         let (shared, clock) = (Arc::clone(shared), Arc::clone(clock));
         Arc::new(Queries { shared, clock, engine, status, metrics, page, summary })

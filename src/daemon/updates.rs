@@ -24,8 +24,8 @@ use crate::update::process::{Package, is_supervised, own_version};
 use crate::update::trial::{self, TrialEvidence};
 use crate::update::{Updater, poller, start};
 
-/// The time between two looks at `slots.json`, which commands and pushes change too.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The time between two polls of `slots.json`, which commands and pushes change too.
+const POLL_EVERY: Duration = Duration::from_secs(2);
 /// The time between two attempts at a missing proof, or at a lease that is not given back.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
 
@@ -90,14 +90,14 @@ impl Updates {
         let mut progress = Progress::default();
         loop {
             let config = self.shared.config();
-            self.look(&Updater::new(&config, self.clock.as_ref(), &self.cancel), &mut progress)?;
-            if !matches!(ending.wait(None, Some(LOOK_EVERY)), Ok(Woken::Time)) {
+            self.check(&Updater::new(&config, self.clock.as_ref(), &self.cancel), &mut progress)?;
+            if !matches!(ending.wait(None, Some(POLL_EVERY)), Ok(Woken::Time)) {
                 return Ok(());
             }
         }
     }
 
-    fn look(&self, updater: &Updater<'_>, progress: &mut Progress) -> Result<(), Problem> {
+    fn check(&self, updater: &Updater<'_>, progress: &mut Progress) -> Result<(), Problem> {
         let (slots, now) = (updater.dir.load()?, self.clock.monotonic());
         if let Some(trial) = trial::own(&slots)
             && (now >= progress.judge_at || self.spent() >= TRIAL_MAX)

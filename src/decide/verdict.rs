@@ -30,12 +30,12 @@ pub(crate) enum Period {
     Probation,
 }
 
-/// The state of a container at one look.
+/// The state of a container at one poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sign {
     /// It is healthy, runs steadily without a health check, or is a one-shot that exited with 0.
     Well,
-    /// It has only just started or ended, so the next look shows more.
+    /// It has only just started or ended, so the next poll shows more.
     Unsettled,
     /// Its health check has no result yet, or it is an awaited one-shot that still runs.
     Starting,
@@ -45,7 +45,7 @@ pub(crate) enum Sign {
     NotListening(u16),
     /// Its health check has passed, and now fails.
     TurnedUnhealthy,
-    /// It has crashed since the last look, and its restart policy took over.
+    /// It has crashed since the last poll, and its restart policy took over.
     Restarted {
         /// Its restarts in all.
         times: u64,
@@ -69,7 +69,7 @@ pub(crate) enum Time {
     Up,
 }
 
-/// The consequence of one look at a container.
+/// The consequence of one poll of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ruling {
     /// It is good.

@@ -54,7 +54,7 @@ pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Ev
     store_pass(&state, event, now);
 }
 
-/// Publishes what a look at the health `checks` of a service has found.
+/// Publishes what a poll of the health `checks` of a service has found.
 pub(crate) fn publish_checks(config: &Config, now: DateTime<Utc>, service: &str, checks: &Checks) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
     distribute(&StateDir::at(&config.state_dir), at, &|news| news.checks(service, checks));

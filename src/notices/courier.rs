@@ -104,7 +104,7 @@ fn with_state<T>(
 }
 
 /// The states that this process could not store, by their keys. They stand in for the files, or else a full
-/// disk would have the daemon send the same again at each look.
+/// disk would have the daemon send the same again at each poll.
 static UNSAVED: Mutex<BTreeMap<String, ReceiverState>> = Mutex::new(BTreeMap::new());
 
 fn load(config: &Config, receiver: &Notify) -> ReceiverState {

@@ -15,7 +15,7 @@ use crate::problem::{Cause, Problem};
 use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
 
 /// The time after which a new listener looks at the containers once. The runs of a start go first.
-const FIRST_LOOK_AFTER: Duration = Duration::from_secs(60);
+const FIRST_POLL_AFTER: Duration = Duration::from_secs(60);
 
 /// The receiver of the hints.
 pub struct FaultListener<'a> {
@@ -45,11 +45,11 @@ pub(crate) fn listen_and_watch(
 ) -> Result<(), Problem> {
     let mut subscription = EngineSubscription::open(clients.engine()?)?;
     let clock = clients.clock;
-    let (mut hints, mut first_look) =
-        (Hints::default(), Some(clock.monotonic() + FIRST_LOOK_AFTER));
+    let (mut hints, mut first_poll) =
+        (Hints::default(), Some(clock.monotonic() + FIRST_POLL_AFTER));
     loop {
         let due =
-            [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_look, first_look];
+            [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_poll, first_poll];
         let due = due.into_iter().flatten().min();
         let limit = due.map(|due| due.saturating_sub(clock.monotonic()));
         let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
@@ -60,7 +60,7 @@ pub(crate) fn listen_and_watch(
             return Ok(());
         }
         hints.note_arrived(clients, &mut subscription)?;
-        if first_look.take_if(|due| *due <= clock.monotonic()).is_some() {
+        if first_poll.take_if(|due| *due <= clock.monotonic()).is_some() {
             hints.catch_up(clients)?;
         }
         let mut faulty = hints.restarts.take_due(clock.monotonic());
@@ -70,8 +70,8 @@ pub(crate) fn listen_and_watch(
         if !faulty.is_empty() {
             (listener.wake)(&faulty);
         }
-        if hints.next_look.is_some_and(|due| due <= clock.monotonic()) {
-            hints.next_look = watch().map(|pause| clock.monotonic() + pause);
+        if hints.next_poll.is_some_and(|due| due <= clock.monotonic()) {
+            hints.next_poll = watch().map(|pause| clock.monotonic() + pause);
         }
     }
 }
@@ -81,15 +81,15 @@ pub(crate) fn listen_and_watch(
 struct Hints {
     debounce: Debounce<LiveEvent>,
     restarts: Restarts,
-    /// The time of the next look at the health checks.
-    next_look: Option<Duration>,
+    /// The time of the next poll of the health checks.
+    next_poll: Option<Duration>,
 }
 
 impl Hints {
     /// Takes note of what began before the listening, and so has had no event.
     fn catch_up(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
         let now = clients.clock.monotonic();
-        self.next_look = Some(now);
+        self.next_poll = Some(now);
         for container in clients.engine()?.all_compose_containers()? {
             if container.state == State::Restarting {
                 self.restarts.note_row(container.id.as_str(), &container.key(), now);
@@ -107,7 +107,7 @@ impl Hints {
             let (id, now) = (event.id.as_str(), clients.clock.monotonic());
             match event.change {
                 Lifecycle::Unhealthy => {
-                    self.next_look = self.next_look.into_iter().chain([now + QUIET]).min();
+                    self.next_poll = self.next_poll.into_iter().chain([now + QUIET]).min();
                 }
                 Lifecycle::Died => self.restarts.note_exit(id, &event.replica.key, now),
                 Lifecycle::Removed => self.restarts.note_removal(id),

@@ -44,7 +44,7 @@ pub(crate) use engine_events::listen_and_watch;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use images::disk_space::bytes;
 pub use observe::health::find_incidents;
-pub(crate) use observe::health::look_at_health;
+pub(crate) use observe::health::poll_health;
 pub(crate) use observe::images::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
 pub(crate) use operator::approve::approve;

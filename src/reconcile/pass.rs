@@ -42,7 +42,7 @@ pub struct PassRequest<'a> {
     /// Set once any pass with this configuration has replaced its file. Accessed under the
     /// repository lock. Later passes need it, because they find nothing left to move.
     pub moved: Arc<AtomicBool>,
-    /// The looks that the passes of a daemon share.
+    /// The polls that the passes of a daemon share.
     pub round: Option<Arc<Round>>,
 }
 

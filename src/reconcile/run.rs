@@ -224,7 +224,7 @@ impl Run {
             (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
             (done, _) => done,
         };
-        cx.clients.round.end_engine_look();
+        cx.clients.round.end_engine_poll();
         let report = match done {
             Ok(report) => report.without_secrets(),
             Err(Halt::Failed(problem)) => ServiceReport::stopped(name, problem).without_secrets(),

@@ -125,7 +125,7 @@ impl Watch {
                 .show(Doing { left: Some(left), ..Doing::new(Phase::Watching, names.join(", ")) });
             let is_suspect = self.inspector.tracks.values().any(|track| track.has_reopened);
             let pause = if is_suspect { POLL_INTERVAL } else { PAUSE_MAX };
-            Err(look_again(clients, left.min(pause)))
+            Err(poll_again(clients, left.min(pause)))
         }
     }
 
@@ -158,7 +158,7 @@ impl Watch {
         })
     }
 
-    /// Shows how the subject without a verdict fares that has restarted most, and waits for the next look.
+    /// Shows how the subject without a verdict fares that has restarted most, and waits for the next poll.
     fn await_verdict(&self, clients: &Clients<'_>) -> Halt {
         let mut open = Vec::new();
         for (subject, _) in self.subjects.iter().filter(|(_, verdict)| verdict.is_none()) {
@@ -169,7 +169,7 @@ impl Watch {
             let verifying = Doing::new(Phase::Verifying, &subject.setting.key.service);
             clients.show(Doing { detail: track.describe(), left: track.time_left, ..verifying });
         }
-        look_again(clients, POLL_INTERVAL)
+        poll_again(clients, POLL_INTERVAL)
     }
 
     fn is_waiting(&self) -> bool {
@@ -178,7 +178,7 @@ impl Watch {
 }
 
 /// A wait of `pause`, unless renew is asked to stop.
-pub fn look_again(clients: &Clients<'_>, pause: Duration) -> Halt {
+pub fn poll_again(clients: &Clients<'_>, pause: Duration) -> Halt {
     if clients.cancel.is_set() {
         return Problem::interrupted().into();
     }
@@ -238,8 +238,8 @@ impl Inspector {
         let track = self.tracks.entry(seen.id.clone());
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
         let began = track.start_of_judged_run(seen);
-        let looked = clients.clock.now();
-        let (sign, time) = track.look(clients, subject, seen)?;
+        let polled = clients.clock.now();
+        let (sign, time) = track.poll(clients, subject, seen)?;
         let asked = clients.clock.monotonic();
         let is_due = track.inquiry.is_due(asked);
         // The engine's first delays are too short to be worth a start by renew.
@@ -255,7 +255,7 @@ impl Inspector {
             .then(|| Neighbours::recalling(clients, seen, &subject.setting, earlier));
         let neighbours = neighbours.transpose()?;
         let times = (asked, clients.clock.now());
-        let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..looked, times));
+        let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..polled, times));
         let (excuse, by) = found.unwrap_or_default();
         match sign {
             _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),

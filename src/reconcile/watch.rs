@@ -18,12 +18,12 @@ use crate::reconcile::report::{Outcome, Report, ServiceReport};
 use crate::state::StateDir;
 use crate::state::images::engine_folder;
 
-/// The time between two looks at a service that has an unhealthy container, or an open problem of that kind.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// The time between two polls of a service that has an unhealthy container, or an open problem of that kind.
+const POLL_EVERY: Duration = Duration::from_secs(60);
 
-/// Looks at the health checks of all services. Returns the time until the next look, if one is needed.
+/// Looks at the health checks of all services. Returns the time until the next poll, if one is needed.
 pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
-    look(clients, config, &Vec::from_iter(config.here()))
+    poll(clients, config, &Vec::from_iter(config.here()))
 }
 
 /// Looks at the services of a pass that may have an unhealthy container, or have had one.
@@ -39,7 +39,7 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
     let suspects = report.services.iter().filter(is_suspect);
     let suspects = Vec::from_iter(suspects.filter_map(|run| config.service(&run.name)));
     if !suspects.is_empty() && !clients.cancel.is_set() {
-        look(clients, config, &suspects);
+        poll(clients, config, &suspects);
     }
 }
 
@@ -68,9 +68,9 @@ fn has_failed_blindly(config: &Config, run: &ServiceReport) -> bool {
         && record().is_ok_and(|it| !it.pending.conduct.checks.passed.is_empty())
 }
 
-fn look(clients: &Clients<'_>, config: &Config, services: &[&Service]) -> Option<Duration> {
-    unhealthy::review(clients, config, services, LOOK_EVERY).unwrap_or_else(|problem| {
+fn poll(clients: &Clients<'_>, config: &Config, services: &[&Service]) -> Option<Duration> {
+    unhealthy::review(clients, config, services, POLL_EVERY).unwrap_or_else(|problem| {
         log::debug!("cannot look at the health checks: {problem}");
-        Some(LOOK_EVERY)
+        Some(POLL_EVERY)
     })
 }

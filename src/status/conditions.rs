@@ -1,4 +1,4 @@
-//! The one list of what is wrong on a host. It follows from the stored state and one look at the engine, and
+//! The one list of what is wrong on a host. It follows from the stored state and one poll of the engine, and
 //! reads nothing itself. Views only filter and print it. `kinds` has a row for each kind of condition.
 
 mod circumstances;

@@ -1,4 +1,4 @@
-//! Reads all that the views know of a host: no request, no lock, no write. Callers add a look at the engine.
+//! Reads all that the views know of a host: no request, no lock, no write. Callers add a poll of the engine.
 
 use std::ops::Deref;
 use std::os::unix::fs::MetadataExt;
@@ -140,12 +140,12 @@ impl<'c> Survey<'c> {
         }
     }
 
-    /// Adds a `look` at the engine. The health of a service that it lacks stays unknown.
-    pub fn see(&mut self, look: Result<&EngineSight, &Problem>) {
-        self.silence = look.err().cloned();
+    /// Adds a `poll` of the engine. The health of a service that it lacks stays unknown.
+    pub fn see(&mut self, poll: Result<&EngineSight, &Problem>) {
+        self.silence = poll.err().cloned();
         for index in 0..self.status.services.len() {
             let service = &mut self.status.services[index];
-            service.answers.sight = look.ok().and_then(|sight| sight.get(&service.name).cloned());
+            service.answers.sight = poll.ok().and_then(|sight| sight.get(&service.name).cloned());
             if let Some(entries) = suspensions(&self.status.services[index], &self.status) {
                 let left_down = &mut self.status.services[index].record.left_down;
                 left_down.retain(|entry| entry.stopped_by.is_none());

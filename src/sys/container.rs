@@ -333,7 +333,7 @@ pub(crate) fn end_of(path: &Path) -> PathBuf {
     follow_links(path, |entry| entry.read_link().ok()).unwrap_or_else(|| path.to_owned())
 }
 
-/// Returns true if a look at a path tells something about the host.
+/// Returns true if looking at a path tells something about the host.
 pub(crate) fn sees(path: &Path) -> bool {
     matches!(sight(path), Sight::Same(_))
 }

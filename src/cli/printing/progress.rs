@@ -13,7 +13,7 @@ use crate::state::runs::running_change::RunningChange;
 use crate::status::time::rounded;
 use crate::sys::time::clock::{Clock, SystemClock};
 
-/// The time between two looks, and so before the first line.
+/// The time between two polls, and so before the first line.
 const REDRAW_EVERY: Duration = Duration::from_millis(500);
 /// The same on a terminal that gets a new line each time.
 const PRINT_EVERY: Duration = Duration::from_secs(5);

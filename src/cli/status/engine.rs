@@ -8,7 +8,7 @@ use crate::answers::{ComposeAnswer, EngineSight};
 use crate::cli::common::clients::clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::look_at_health;
+use crate::reconcile::poll_health;
 use crate::status::{Overview, Survey};
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
@@ -18,7 +18,7 @@ pub const DEADLINE: Duration = Duration::from_secs(10);
 /// The same beside a daemon, which reports a silent engine itself.
 const DEADLINE_WITH_DAEMON: Duration = Duration::from_secs(3);
 
-/// Adds a look at the containers to a `survey`, and judges it.
+/// Adds a poll of the containers to a `survey`, and judges it.
 pub fn overview(survey: Survey<'_>) -> Overview {
     let deadline = if survey.status.live.is_some() { DEADLINE_WITH_DAEMON } else { DEADLINE };
     overview_within(survey, deadline)
@@ -29,17 +29,17 @@ pub fn overview_within(mut survey: Survey<'_>, deadline: Duration) -> Overview {
     // Before the first run no container is known.
     let is_known = |it: &ComposeAnswer<'_>| it.key.is_some() || it.position.is_some();
     if survey.status.services.iter().any(|service| service.answers.all().iter().any(is_known)) {
-        survey.see(look(survey.config, deadline).as_ref());
+        survey.see(poll(survey.config, deadline).as_ref());
     }
     survey.overview()
 }
 
 /// Asks on a thread that may be left behind.
-fn look(config: &Config, deadline: Duration) -> Result<EngineSight, Problem> {
+fn poll(config: &Config, deadline: Duration) -> Result<EngineSight, Problem> {
     let (config, (sender, receiver)) = (config.clone(), mpsc::sync_channel(1));
     thread::spawn(move || {
         let clock = SystemClock::default();
-        drop(sender.send(look_at_health(&clients(&clock, &config, Stop::default()), &config)));
+        drop(sender.send(poll_health(&clients(&clock, &config, Stop::default()), &config)));
     });
     receiver.recv_timeout(deadline).unwrap_or_else(|_| {
         let limit = deadline.as_secs();

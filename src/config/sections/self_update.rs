@@ -18,7 +18,7 @@ pub const SELF_LEASE: &str = "renew-self";
 pub struct SelfUpdate {
     /// True if renew looks for new versions without being asked.
     pub enabled: bool,
-    /// The time between two looks.
+    /// The time between two polls.
     pub interval: Duration,
     /// The git repository whose tags are the versions.
     pub source: Option<String>,

@@ -1,4 +1,4 @@
-//! Paths: made absolute and normal without a look at the disk, and kept inside the repository
+//! Paths: made absolute and normal without reading the disk, and kept inside the repository
 //! where they must be.
 
 use std::path::{Path, PathBuf};

@@ -77,7 +77,7 @@ pub(crate) enum Outsider {
     Unknown,
     /// There is no sight, and a container of this name has run in the host's network.
     OnHost(String),
-    /// A container of this name has come and gone between two looks.
+    /// A container of this name has come and gone between two polls.
     Visitor(String),
     /// It has exchanged packets with this address, which no known container has had.
     Address(IpAddr),

@@ -20,7 +20,7 @@ impl Readiness {
     }
 }
 
-/// What one look shows of a running neighbour.
+/// What one poll shows of a running neighbour.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Signs {
     pub standing: Standing,
@@ -87,7 +87,7 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// The evidence of a single look at this time.
+    /// The evidence of a single poll at this time.
     pub fn at_once(self, now: DateTime<Utc>) -> Readiness {
         match self {
             Proof::Missing | Proof::Idleness => Readiness::Unknown,

@@ -14,7 +14,7 @@ use crate::state::events::event_summary::{Concern, OpenProblem};
 /// The time for which a service must be well before its problem ends, so that a check which flaps is one problem.
 const WELL_FOR: TimeDelta = TimeDelta::minutes(10);
 
-/// The health checks of a service at one look.
+/// The health checks of a service at one poll.
 #[derive(Debug)]
 pub(crate) enum Checks {
     /// A container has stayed unhealthy, and nothing excuses it.

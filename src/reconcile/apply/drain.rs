@@ -50,11 +50,11 @@ impl Draining {
     pub fn is_over(&mut self, apply: &Apply<'_>, drain: &Drain) -> bool {
         let (now, timeout) = (apply.clients.clock.monotonic(), apply.service.verify.timeout);
         self.pending.retain_mut(|(old, awaited)| {
-            let trouble = match awaited.look(apply, old) {
-                Ok(Look::Drained) => return false,
-                Ok(Look::Pending) if now - self.began < timeout => return true,
-                Ok(Look::Pending) => format!("has not had its effect after {}", show(timeout)),
-                Ok(Look::Failed(code)) => format!("exited with code {code}"),
+            let trouble = match awaited.poll(apply, old) {
+                Ok(Poll::Drained) => return false,
+                Ok(Poll::Pending) if now - self.began < timeout => return true,
+                Ok(Poll::Pending) => format!("has not had its effect after {}", show(timeout)),
+                Ok(Poll::Failed(code)) => format!("exited with code {code}"),
                 Err(problem) => format!("cannot be followed: {}", problem.message),
             };
             warn(apply, old, &trouble);
@@ -64,28 +64,28 @@ impl Draining {
     }
 }
 
-enum Look {
+enum Poll {
     Pending,
     Drained,
     Failed(i64),
 }
 
 impl Awaited {
-    fn look(&mut self, apply: &Apply<'_>, old: &Container) -> Result<Look, Problem> {
+    fn poll(&mut self, apply: &Apply<'_>, old: &Container) -> Result<Poll, Problem> {
         let engine = apply.clients.engine()?;
         match self {
             Awaited::Exit(exec) => match exec_exit_code(engine, exec)? {
                 None => {}
                 Some(0) => *self = Awaited::Unhealthy(apply.clients.clock.now()),
-                Some(code) => return Ok(Look::Failed(code)),
+                Some(code) => return Ok(Poll::Failed(code)),
             },
             Awaited::Unhealthy(since) => {
                 if !engine.inspect(&old.id)?.is_some_and(|seen| may_turn_unhealthy(&seen, *since)) {
-                    return Ok(Look::Drained);
+                    return Ok(Poll::Drained);
                 }
             }
         }
-        Ok(Look::Pending)
+        Ok(Poll::Pending)
     }
 }
 

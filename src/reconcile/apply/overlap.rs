@@ -17,7 +17,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::outgoing::is_outgoing;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::{Order, STEP_LOG};
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
 use crate::wait::{Halt, Resumable};
 
 /// The old and the new containers of one compose service, side by side.
@@ -90,7 +90,7 @@ impl Overlap {
                             return Ok(left_open(verdict_of(watch)));
                         }
                         Ok(()) if is_over => begin_removal(work, &self.old)?,
-                        Ok(()) => return Err(look_again(clients, POLL_INTERVAL)),
+                        Ok(()) => return Err(poll_again(clients, POLL_INTERVAL)),
                         Err(halt) => return Err(halt),
                     }
                 }
@@ -109,7 +109,7 @@ impl Overlap {
                     watching(clients, watch, |it| it.soak(clients, Duration::ZERO))?;
                     return Ok(verdict_of(watch));
                 }
-                Phase::Remove(_) => return Err(look_again(clients, POLL_INTERVAL)),
+                Phase::Remove(_) => return Err(poll_again(clients, POLL_INTERVAL)),
             };
         }
     }

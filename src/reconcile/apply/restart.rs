@@ -12,17 +12,17 @@ use crate::problem::Problem;
 use crate::reconcile::verify::Watch;
 use crate::wait::Resumable;
 
-/// Takes one `look` of a watch. Then starts the containers whose restart the engine delays, although
+/// Takes one `poll` of a watch. Then starts the containers whose restart the engine delays, although
 /// their neighbours are ready or their time has run out: the cause of their crashes may be gone by now.
 ///
 /// # Errors
-/// As `look`.
+/// As `poll`.
 pub fn watching(
     clients: &Clients<'_>,
     watch: &mut Watch,
-    look: impl FnOnce(&mut Watch) -> Resumable<()>,
+    poll: impl FnOnce(&mut Watch) -> Resumable<()>,
 ) -> Resumable<()> {
-    let result = look(watch);
+    let result = poll(watch);
     for id in watch.take_overdue(clients)? {
         if let Err(error) = clients.engine()?.restart(&id, Duration::ZERO) {
             log::debug!("cannot start a container ahead of its restart: {error}");

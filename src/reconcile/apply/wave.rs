@@ -20,7 +20,7 @@ use crate::problem::{Blame, Problem, Trouble};
 use crate::reconcile::observe::hooks;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, look_again};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
 use crate::stacks::model::network::addresses::fixes_an_address;
 use crate::wait::{Halt, Resumable};
 
@@ -217,7 +217,7 @@ impl StartedWave {
         if self.unstarted.is_empty() {
             Ok(())
         } else {
-            Err(look_again(work.apply.clients, POLL_INTERVAL))
+            Err(poll_again(work.apply.clients, POLL_INTERVAL))
         }
     }
 

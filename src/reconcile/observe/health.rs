@@ -27,10 +27,7 @@ use examination::{Depth, as_listed, examine};
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(crate) fn look_at_health(
-    clients: &Clients<'_>,
-    config: &Config,
-) -> Result<EngineSight, Problem> {
+pub(crate) fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight, Problem> {
     let engine = clients.engine()?;
     let mut projects: BTreeMap<String, Vec<Container>> = BTreeMap::new();
     for container in engine.all_compose_containers()? {

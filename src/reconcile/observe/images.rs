@@ -23,7 +23,7 @@ use aging::Aging;
 use local_image::{claims_of, is_here, parse, platform_of, suits};
 use origin::Origin;
 
-/// The look at the images of one service.
+/// The poll of the images of one service.
 pub(super) struct ImageSurvey<'a> {
     pub clients: &'a Clients<'a>,
     pub service: &'a Service,
@@ -160,7 +160,7 @@ fn local_images(
     references: Vec<Reference>,
 ) -> Result<BTreeMap<Reference, Option<Image>>, Problem> {
     // A listing makes the engine go through all its images, which pays only for several at once.
-    if references.len() > 1 && clients.round.engine_look().is_none() {
+    if references.len() > 1 && clients.round.engine_poll().is_none() {
         return Ok(clients.engine()?.images(&references)?);
     }
     references.into_iter().map(|it| clients.observed_image(&it).map(|image| (it, image))).collect()

@@ -11,7 +11,7 @@ use crate::sys::net::ports::InnerPorts;
 use crate::sys::net::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
 use crate::sys::net::ports::peers::socket_paths;
 
-/// One look at the ports of a container.
+/// One poll of the ports of a container.
 #[derive(Default)]
 pub struct Sight {
     pub listened: Listened,
@@ -21,7 +21,7 @@ pub struct Sight {
 }
 
 /// Looks at a container that runs. `None` if renew cannot see it.
-pub fn look(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight>, Problem> {
+pub fn poll(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight>, Problem> {
     let Some(open) = sockets(container.id.as_str(), container.pid) else { return Ok(None) };
     let mut sight = Sight::default();
     let is_on_host = container.network_mode == "host";

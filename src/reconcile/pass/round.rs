@@ -1,6 +1,6 @@
-//! The looks that the passes of a daemon share. The first pass of a round reads the repository;
+//! The polls that the passes of a daemon share. The first pass of a round reads the repository;
 //! the others reuse what it saw, at a cost that does not depend on the number of services. A pass
-//! that reuses a look starts neither git nor compose.
+//! that reuses a poll starts neither git nor compose.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use chrono::{DateTime, Local, Utc};
 
 use crate::clients::Clients;
-use crate::clients::engine_look::LatestEngineLook;
+use crate::clients::engine_poll::LatestEnginePoll;
 use crate::clients::freshness::{Freshness, NoPrograms};
 use crate::config::{Config, Service};
 use crate::decide::timing::schedule::Schedule;
@@ -33,9 +33,9 @@ use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
 
 /// A service uses a look up to this fraction of its period.
 const PERIOD_PARTS: u32 = 5;
-/// No service uses an older look.
+/// No service uses an older poll.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// The longest wait for the look of another pass. After it a pass waits for the repository
+/// The longest wait for the poll of another pass. After it a pass waits for the repository
 /// lock, which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -74,29 +74,29 @@ impl CurrentRound {
     }
 }
 
-/// The latest looks of the passes with one configuration.
+/// The latest polls of the passes with one configuration.
 #[derive(Default)]
 pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
-    engine: Arc<LatestEngineLook>,
+    engine: Arc<LatestEnginePoll>,
     /// That of requested runs. They also ask the registries that ticks leave alone after a timeout.
-    requested_engine: Arc<LatestEngineLook>,
+    requested_engine: Arc<LatestEnginePoll>,
     on_touched: Option<OnTouched>,
-    /// Runs on shared looks only compute. Side by side they would contend for the allocator's
+    /// Runs on shared polls only compute. Side by side they would contend for the allocator's
     /// one lock, which costs a quarter more processor time.
     turnstile: Turnstile,
 }
 
 #[derive(Default)]
 struct Latest {
-    look: Option<Arc<RepositoryLook>>,
-    /// The monotonic time until which passes wait for a look that is being taken.
+    poll: Option<Arc<RepositoryPoll>>,
+    /// The monotonic time until which passes wait for a poll that is being taken.
     expected_until: Duration,
 }
 
 /// The repository as a pass left it before its runs.
-struct RepositoryLook {
+struct RepositoryPoll {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
     /// The monotonic time before which nothing in it was read.
@@ -104,7 +104,7 @@ struct RepositoryLook {
     /// The monotonic time until which the services that a fetch has touched go first.
     touched_first_until: Duration,
     fetch_error: Option<Problem>,
-    /// The stored target. A push or a `renew sync` that chooses another one outdates this look.
+    /// The stored target. A push or a `renew sync` that chooses another one outdates this poll.
     stored_head: Option<(String, String)>,
     git: Git<'static>,
     compose: Compose<'static>,
@@ -116,7 +116,7 @@ struct RepositoryLook {
     head: Option<Arc<Head>>,
 }
 
-impl RepositoryLook {
+impl RepositoryPoll {
     /// Returns true if a file of the service differs from the target.
     fn touches(&self, service: &str) -> bool {
         let mut changes = self.choice.differences.iter().flat_map(|all| all.iter());
@@ -125,7 +125,7 @@ impl RepositoryLook {
 }
 
 impl Round {
-    /// Runs a service with the looks of the round. Returns `None` if the pass has to read the
+    /// Runs a service with the polls of the round. Returns `None` if the pass has to read the
     /// repository itself; `clients` then know how closely.
     pub(super) fn try_run(
         &self,
@@ -133,18 +133,18 @@ impl Round {
         config: &Config,
         service: &Service,
     ) -> Resumable<Option<Report>> {
-        let Some(look) = self.look_for(clients, config, service) else { return Ok(None) };
+        let Some(poll) = self.poll_for(clients, config, service) else { return Ok(None) };
         self.give_way(clients, service)?;
-        Ok(self.run_on(&look, clients, config, service))
+        Ok(self.run_on(&poll, clients, config, service))
     }
 
     /// Parks a requested pass while services that the last fetch has touched go first.
     pub(super) fn give_way(&self, clients: &Clients<'_>, service: &Service) -> Resumable<()> {
-        let look = locked(&self.repository).look.clone();
-        let look = look.filter(|_| clients.round.requested_at().is_some());
-        match look.filter(|look| look.touched_first_until > clients.clock.monotonic()) {
-            Some(look) if !look.touches(service.name.as_str()) => {
-                Err(Halt::Wait(Wakeup { at: look.touched_first_until, reason: WaitReason::Lock }))
+        let poll = locked(&self.repository).poll.clone();
+        let poll = poll.filter(|_| clients.round.requested_at().is_some());
+        match poll.filter(|poll| poll.touched_first_until > clients.clock.monotonic()) {
+            Some(poll) if !poll.touches(service.name.as_str()) => {
+                Err(Halt::Wait(Wakeup { at: poll.touched_first_until, reason: WaitReason::Lock }))
             }
             Some(_) | None => Ok(()),
         }
@@ -152,21 +152,21 @@ impl Round {
 
     /// Has a requested pass ask the engine itself if the last fetch has touched its service. It most likely
     /// has work, and need not wait for a list of all containers to find that.
-    pub(super) fn skip_look_if_touched(&self, clients: &Clients<'_>, service: &Service) {
-        let look = locked(&self.repository).look.clone();
-        let look = look.filter(|_| clients.round.requested_at().is_some());
-        if look.is_some_and(|look| look.touches(service.name.as_str())) {
+    pub(super) fn skip_poll_if_touched(&self, clients: &Clients<'_>, service: &Service) {
+        let poll = locked(&self.repository).poll.clone();
+        let poll = poll.filter(|_| clients.round.requested_at().is_some());
+        if poll.is_some_and(|poll| poll.touches(service.name.as_str())) {
             clients.round.expect_change();
         }
     }
 
-    /// The look at the repository on which a service may run.
-    fn look_for(
+    /// The poll of the repository on which a service may run.
+    fn poll_for(
         &self,
         clients: &Clients<'_>,
         config: &Config,
         service: &Service,
-    ) -> Option<Arc<RepositoryLook>> {
+    ) -> Option<Arc<RepositoryPoll>> {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
@@ -183,18 +183,18 @@ impl Round {
             None => return None,
         }
         sharing.freshness.set(Freshness::Local);
-        let look =
-            self.recent_look(clients).filter(|look| look.stored_head == commits::head(&state))?;
-        if sharing.requested_at().is_some() && look.touches(name) {
+        let poll =
+            self.recent_poll(clients).filter(|poll| poll.stored_head == commits::head(&state))?;
+        if sharing.requested_at().is_some() && poll.touches(name) {
             sharing.is_touched.set(true);
             return None;
         }
-        Some(look)
+        Some(poll)
     }
 
     fn run_on(
         &self,
-        look: &RepositoryLook,
+        poll: &RepositoryPoll,
         clients: &Clients<'_>,
         config: &Config,
         service: &Service,
@@ -203,43 +203,43 @@ impl Round {
         let sharing = &clients.round;
         sharing.freshness.set(Freshness::Shared);
         let _turn = self.turnstile.enter(TURN_MAX);
-        let git = look.git.with_exec(&sharing.no_programs);
-        let compose = look.compose.with_exec(&sharing.no_programs);
-        let ownership = look.ownership.narrowed_to(name);
-        let worktree = Worktree::read_only(clients, config, &state, &git, &look.choice, ownership);
+        let git = poll.git.with_exec(&sharing.no_programs);
+        let compose = poll.compose.with_exec(&sharing.no_programs);
+        let ownership = poll.ownership.narrowed_to(name);
+        let worktree = Worktree::read_only(clients, config, &state, &git, &poll.choice, ownership);
         let mut cx = Context::new(worktree, &compose);
-        cx.head.clone_from(&look.head);
-        cx.directories.get_or_init(|| Arc::clone(&look.directories));
-        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&look.unchanged));
-        let mut report = cx.report(look.fetch_error.clone());
+        cx.head.clone_from(&poll.head);
+        cx.directories.get_or_init(|| Arc::clone(&poll.directories));
+        cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&poll.unchanged));
+        let mut report = cx.report(poll.fetch_error.clone());
         // A run that has no work does not wait.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
         (!sharing.begin_repeat()).then_some(report)
     }
 
-    /// Returns a look that is recent enough, and waits for one that is being taken. After
-    /// `None`, other passes wait for the look of the caller.
-    fn recent_look(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryLook>> {
+    /// Returns a poll that is recent enough, and waits for one that is being taken. After
+    /// `None`, other passes wait for the poll of the caller.
+    fn recent_poll(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryPoll>> {
         let now = clients.clock.monotonic();
-        let is_recent = |look: &Arc<RepositoryLook>| match clients.round.requested_at() {
-            Some(requested_at) => look.began >= requested_at,
-            None => look.answered >= clients.round.oldest(now),
+        let is_recent = |poll: &Arc<RepositoryPoll>| match clients.round.requested_at() {
+            Some(requested_at) => poll.began >= requested_at,
+            None => poll.answered >= clients.round.oldest(now),
         };
-        let recent = |latest: &Latest| latest.look.clone().filter(is_recent);
+        let recent = |latest: &Latest| latest.poll.clone().filter(is_recent);
         let latest = locked(&self.repository);
         let patience = latest.expected_until.saturating_sub(now);
         let waited = self.published.wait_timeout_while(latest, patience, |latest| {
             recent(latest).is_none() && !latest.expected_until.is_zero()
         });
         let (mut latest, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let look = recent(&latest);
-        if look.is_none() && patience.is_zero() {
+        let poll = recent(&latest);
+        if poll.is_none() && patience.is_zero() {
             latest.expected_until = now + WAIT_MAX;
         }
-        look
+        poll
     }
 
-    /// Shares the look of a pass. The caller holds the repository lock, which keeps looks
+    /// Shares the poll of a pass. The caller holds the repository lock, which keeps polls
     /// in order, since the monotonic time `locked_at`.
     pub(super) fn publish(
         &self,
@@ -249,7 +249,7 @@ impl Round {
         locked_at: Duration,
     ) {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
-        let mut look = RepositoryLook {
+        let mut poll = RepositoryPoll {
             touched_first_until: Duration::ZERO,
             answered: fetched.answered,
             began: fetched.asked.min(locked_at),
@@ -265,17 +265,17 @@ impl Round {
         };
         if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
             let names = cx.config.here().map(|service| service.name.to_string());
-            let touched: Vec<String> = names.filter(|name| look.touches(name)).collect();
+            let touched: Vec<String> = names.filter(|name| poll.touches(name)).collect();
             if !touched.is_empty() {
-                look.touched_first_until = cx.clients.clock.monotonic() + GIVE_WAY;
+                poll.touched_first_until = cx.clients.clock.monotonic() + GIVE_WAY;
             }
             report(touched);
         }
-        self.replace(Some(look));
+        self.replace(Some(poll));
     }
 
-    /// Frees the workers that wait for a look, because the pass that takes it is parked.
-    pub(super) fn expect_no_look(&self) {
+    /// Frees the workers that wait for a poll, because the pass that takes it is parked.
+    pub(super) fn expect_no_poll(&self) {
         locked(&self.repository).expected_until = Duration::ZERO;
         self.published.notify_all();
     }
@@ -286,13 +286,13 @@ impl Round {
         self.replace(None);
     }
 
-    fn replace(&self, look: Option<RepositoryLook>) {
-        *locked(&self.repository) = Latest { look: look.map(Arc::new), ..Latest::default() };
+    fn replace(&self, poll: Option<RepositoryPoll>) {
+        *locked(&self.repository) = Latest { poll: poll.map(Arc::new), ..Latest::default() };
         self.published.notify_all();
     }
 }
 
-/// The age up to which a service with this schedule uses the look of another.
+/// The age up to which a service with this schedule uses the poll of another.
 fn age_max(schedule: &Schedule, now: DateTime<Utc>) -> Duration {
     // Ticks need not be evenly spaced, so the shortest gap around now counts as the period.
     let mut period = AGE_MAX * PERIOD_PARTS;

@@ -146,7 +146,7 @@ impl Pass {
                     if let (Some(round), None | Some(Waiting::ForRepository(..))) =
                         (&request.round, &self.waiting)
                     {
-                        round.expect_no_look();
+                        round.expect_no_poll();
                     }
                     return Err(wakeup);
                 }
@@ -177,7 +177,7 @@ impl Pass {
         Ok(synced)
     }
 
-    /// Looks for the outages that fail no run. Of the passes of a round, only that with its own look
+    /// Looks for the outages that fail no run. Of the passes of a round, only that with its own poll
     /// measures the disks.
     fn watch(&self, clients: &Clients<'_>, config: &Config, report: &Report) {
         watch::checks_after(clients, config, report);
@@ -198,7 +198,7 @@ impl Pass {
         }
     }
 
-    /// Syncs with the looks of other runs if that is enough.
+    /// Syncs with the polls of other runs if that is enough.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
@@ -326,7 +326,7 @@ impl Pass {
         running.choice.listing = None;
         clients.remember_silence(running.silent.clone());
         if let (Some(round), [service]) = (&request.round, &request.services[..]) {
-            round.skip_look_if_touched(clients, service);
+            round.skip_poll_if_touched(clients, service);
             if let Err(halt) = round.give_way(clients, service) {
                 self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
                 return Err(halt);

@@ -71,7 +71,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let asked = remarks.filter(|_| !cx.clients.is_healing());
     let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
-    let seen = (remarks.is_some() && is_open).then(|| sighting::look(cx, report));
+    let seen = (remarks.is_some() && is_open).then(|| sighting::poll(cx, report));
     // An engine that hangs would cost one timeout for each image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
     let lasting_warnings = report.warnings.iter().filter(|it| is_lasting(&it.cause));

@@ -20,7 +20,7 @@ use crate::state::history::{SeenImage, Sighting};
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be read.
-pub(super) fn look(
+pub(super) fn poll(
     cx: &Context<'_>,
     report: &ServiceReport,
 ) -> Result<(Sighting, (Serving, String)), Problem> {

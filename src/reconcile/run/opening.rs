@@ -56,18 +56,25 @@ pub fn open(
 
 /// Resolves, observes and plans.
 fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
-    let mut look = Look::take(scope, record)?;
+    let mut observed_target = ObservedTarget::take(scope, record)?;
     if !scope.is_inner()
-        && look.hangs_on_secrets(record)
+        && observed_target.hangs_on_secrets(record)
         && kept_output::discard(scope.name(), &scope.cx.resolver, scope.cx.clients)
     {
-        look = Look::take(scope, record)?;
+        observed_target = ObservedTarget::take(scope, record)?;
     }
-    if !scope.is_inner() && adopt_changes_by_hand(scope, &look.target, &look.observation, record)? {
+    if !scope.is_inner()
+        && adopt_changes_by_hand(
+            scope,
+            &observed_target.target,
+            &observed_target.observation,
+            record,
+        )?
+    {
         // What has waited for those versions need not wait any longer.
-        look = Look::take(scope, record)?;
+        observed_target = ObservedTarget::take(scope, record)?;
     }
-    let Look { target, observation, report } = look;
+    let ObservedTarget { target, observation, report } = observed_target;
     let service = Arc::clone(&target.service);
     let scope = scope.with(&service);
     let mut applied = Applied::new(&observation, record);
@@ -92,26 +99,26 @@ fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> R
 }
 
 /// A target, with what runs in its place.
-struct Look {
+struct ObservedTarget {
     target: Target,
     observation: Observation,
     report: ServiceReport,
 }
 
-impl Look {
-    fn take(scope: RunScope<'_>, record: &mut Record) -> Resumable<Look> {
+impl ObservedTarget {
+    fn take(scope: RunScope<'_>, record: &mut Record) -> Resumable<ObservedTarget> {
         let mut target = Target::resolve(scope, record)?;
         let service = Arc::clone(&target.service);
         let scope = scope.with(&service);
         let report = summary::begin(scope, &target, record);
         let observation = settled::observe(scope, &mut target, record)?;
-        Ok(Look { target, observation, report })
+        Ok(ObservedTarget { target, observation, report })
     }
 
     /// Returns true if output that the daemon may have kept would give containers other values than they
     /// have, or would decide about an approval.
     fn hangs_on_secrets(&self, record: &Record) -> bool {
-        let Look { target, observation, .. } = self;
+        let ObservedTarget { target, observation, .. } = self;
         if target.service.env_check_every.is_zero() {
             return false;
         }

@@ -129,7 +129,7 @@ impl Ports<'_> {
         let Some(container) = clients.engine()?.inspect(&container.id)? else {
             return Ok(recorded);
         };
-        let Some(sight) = listeners::look(clients, &container)? else { return Ok(recorded) };
+        let Some(sight) = listeners::poll(clients, &container)? else { return Ok(recorded) };
         let mut now = sight.listened;
         let routed = self.routes(key).unwrap_or_default().ports(&container.exposed_ports);
         if now.own.is_disjoint(&routed) {

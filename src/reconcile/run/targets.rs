@@ -48,8 +48,8 @@ use files::lacking_files::LackingFiles;
 use files::{missing_file, sealed_env, sealed_files, shared_files};
 use images::{mounted_images, unpulled};
 
-/// The most looks of one observation. Mounted images, a new wait and its image each need one more.
-const LOOKS_MAX: usize = 10;
+/// The most polls of one observation. Mounted images, a new wait and its image each need one more.
+const OBSERVATIONS_MAX: usize = 10;
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
@@ -174,7 +174,7 @@ impl Target {
     /// Observes containers and images, as if the `unpulled` tags had not moved.
     ///
     /// What is seen can begin a wait, or lift a quarantine. That gives another fallback, which may have
-    /// images of its own, so the look is repeated until the fallback stays the same.
+    /// images of its own, so the poll is repeated until the fallback stays the same.
     pub fn observe(
         &mut self,
         scope: RunScope<'_>,
@@ -185,7 +185,7 @@ impl Target {
         if self.waiting.of_all().is_some() && self.waits().all.is_none() {
             self.read_anew(scope, record)?;
         }
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..OBSERVATIONS_MAX {
             let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
             let mut seen = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
             let images = &seen.observed.images;

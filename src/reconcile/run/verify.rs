@@ -1,5 +1,5 @@
 //! The verify step of a run, once each wave has its verdicts: the soak, the service's own URL, and
-//! the look at work in progress.
+//! the poll of work in progress.
 
 pub mod at_work;
 pub mod failure;

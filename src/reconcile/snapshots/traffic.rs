@@ -18,9 +18,9 @@ use crate::problem::Problem;
 use crate::sys::net::ports::inside::listening;
 use crate::sys::net::ports::{InnerPorts, Protocol, peers};
 
-/// The time between two looks of a run that waits.
+/// The time between two polls of a run that waits.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The longest time without a look in which no entry can have come and gone. The kernel keeps one for 60 s.
+/// The longest time without a poll in which no entry can have come and gone. The kernel keeps one for 60 s.
 const GAP_MAX: Duration = Duration::from_secs(50);
 /// The first port that the kernel hands out to clients (ip(7), `ip_local_port_range`).
 const EPHEMERAL_PORTS: u16 = 32768;
@@ -32,13 +32,13 @@ pub struct Traffic {
     pub since: DateTime<Utc>,
     /// The compose services whose tables are read.
     watched: Keys,
-    /// The monotonic time of the last look.
-    looked_at: Option<Duration>,
+    /// The monotonic time of the last poll.
+    polled_at: Option<Duration>,
     /// The containers of the host that were seen running. Some may be gone again.
     pub running: BTreeMap<ContainerId, Container>,
     /// All addresses that each of them was seen to have.
     pub addresses: BTreeMap<ContainerId, BTreeSet<IpAddr>>,
-    /// The starts that the engine has told of, also between two looks.
+    /// The starts that the engine has told of, also between two polls.
     pub visits: BTreeSet<Visit>,
     /// True if another run has taken the copy, and so has seen what the neighbours did.
     is_late: bool,
@@ -54,7 +54,7 @@ struct Table {
 }
 
 impl Traffic {
-    /// Begins to watch some compose services, without a look yet.
+    /// Begins to watch some compose services, without a poll yet.
     pub fn of(watched: Keys, since: DateTime<Utc>) -> Traffic {
         Traffic { since, watched, ..Traffic::default() }
     }
@@ -64,12 +64,12 @@ impl Traffic {
         Traffic { is_late: true, ..Traffic::of(watched, since) }
     }
 
-    /// Looks if that is due. A look that fails leaves a gap.
+    /// Looks if that is due. A poll that fails leaves a gap.
     pub fn keep_up(&mut self, clients: &Clients<'_>) {
-        let is_due = self.looked_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
+        let is_due = self.polled_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
         if is_due
             && !self.watched.is_empty()
-            && let Err(problem) = self.look(clients)
+            && let Err(problem) = self.poll(clients)
         {
             log::debug!("cannot see who talks to the data: {problem}");
         }
@@ -79,8 +79,8 @@ impl Traffic {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
-        self.looked_at = Some(clients.clock.monotonic());
+    pub fn poll(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        self.polled_at = Some(clients.clock.monotonic());
         let engine = clients.engine()?;
         for mut container in engine.running_containers()? {
             if self.watched.contains(&container.key())
@@ -113,7 +113,7 @@ impl Traffic {
         table.read_at = now;
     }
 
-    /// The contact, up to the last look, between a `watched` container and an `other` one that has these
+    /// The contact, up to the last poll, between a `watched` container and an `other` one that has these
     /// `addresses` in their common networks.
     pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
         if !self.has_one_life(other) {
@@ -132,9 +132,9 @@ impl Traffic {
         self.tables.get(id).into_iter().flat_map(|table| table.addresses.iter().copied())
     }
 
-    /// Returns true if no IPv4 address can be missing from those, up to the last look.
+    /// Returns true if no IPv4 address can be missing from those, up to the last poll.
     pub fn has_all_peers(&self, watched: &Inspected) -> bool {
-        let is_whole = |table: &Table| Some(table.read_at) >= self.looked_at && !table.has_gap;
+        let is_whole = |table: &Table| Some(table.read_at) >= self.polled_at && !table.has_gap;
         self.tables.get(&watched.id).is_some_and(is_whole) && self.has_one_life(watched)
     }
 

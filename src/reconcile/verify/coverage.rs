@@ -109,7 +109,7 @@ fn gap_of(
     if routed.is_empty() {
         return unless_checked(Gap::Unchecked);
     }
-    match listeners::look(clients, container)? {
+    match listeners::poll(clients, container)? {
         None => Ok(Some(Gap::Unseen)),
         Some(sight) if !sight.uncertain.is_disjoint(&routed) => Ok(Some(Gap::UnknownHolder)),
         Some(sight) if sight.listened.all().is_disjoint(&routed) => unless_checked(Gap::Unchecked),

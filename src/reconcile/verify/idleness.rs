@@ -23,19 +23,19 @@ use crate::sys::net::ports::peers::called;
 /// The time for which a neighbour must be idle.
 const WINDOW: Duration = Duration::from_secs(5);
 
-/// The measurements that go on from one look at the neighbours to the next.
+/// The measurements that go on from one poll of the neighbours to the next.
 #[derive(Default)]
 pub(super) struct Idleness {
     /// Each meter covers at most one window. Its container has not been at work since that time.
     meters: BTreeMap<ContainerId, (Meter, DateTime<Utc>)>,
-    /// The containers that the present look has asked about.
+    /// The containers that the present poll has asked about.
     wanted: BTreeSet<ContainerId>,
     /// The time up to which all meters were read.
     read_at: DateTime<Utc>,
 }
 
 impl Idleness {
-    /// Reads the meters, at the beginning of a look.
+    /// Reads the meters, at the beginning of a poll.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -72,7 +72,7 @@ impl Idleness {
         shown
     }
 
-    /// Ends a look. Starts the meters that it has missed, and drops those that it has not needed.
+    /// Ends a poll. Starts the meters that it has missed, and drops those that it has not needed.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -103,17 +103,17 @@ pub(super) fn working_for(
     let engine = clients.engine()?;
     let running = || all.iter().filter(|it| it.state == State::Running);
     let owner = |address: IpAddr| running().find(|it| it.addresses().any(|own| own == address));
-    let mut looks = Vec::new();
+    let mut polls = Vec::new();
     let mut group = closure([neighbour.id.clone()], |id| {
-        let look = engine.inspect(id).map(|seen| called(id.as_str(), seen?.pid));
-        let addresses = look.iter().flatten().flat_map(|calls| &calls.open | &calls.closed);
+        let poll = engine.inspect(id).map(|seen| called(id.as_str(), seen?.pid));
+        let addresses = poll.iter().flatten().flat_map(|calls| &calls.open | &calls.closed);
         let peers = addresses.filter_map(owner).filter(|it| !it.belongs_to(failing));
         let peers = Vec::from_iter(peers.map(|it| it.id.clone()));
-        looks.push(look);
+        polls.push(poll);
         peers
     });
-    for look in looks {
-        if look?.is_none_or(|calls| calls.open.into_iter().any(|to| owner(to).is_none())) {
+    for poll in polls {
+        if poll?.is_none_or(|calls| calls.open.into_iter().any(|to| owner(to).is_none())) {
             return Ok(None);
         }
     }

@@ -1,4 +1,4 @@
-//! Follows the excuses of one container over the looks of a watch.
+//! Follows the excuses of one container over the polls of a watch.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use chrono::{DateTime, Utc};
 use super::readiness::Recollection;
 use crate::decide::verdict::excuse::Excuse;
 
-/// The time between two looks at the neighbours of a container that does not crash meanwhile.
+/// The time between two polls of the neighbours of a container that does not crash meanwhile.
 const INTERVAL: Duration = Duration::from_millis(700);
 
-/// The memory of the earlier looks at the neighbours.
+/// The memory of the earlier polls of the neighbours.
 #[derive(Default)]
 pub(super) struct Inquiry {
     pub recollection: Recollection,
@@ -18,7 +18,7 @@ pub(super) struct Inquiry {
     next: Duration,
     /// True if a neighbour was down or not ready at the last one.
     is_open: bool,
-    /// The first look at which none was any more.
+    /// The first poll at which none was any more.
     closed_at: Option<DateTime<Utc>>,
 }
 
@@ -31,7 +31,7 @@ impl Inquiry {
         self.is_open
     }
 
-    /// Notes a look, with the excuse that a start would have at that time.
+    /// Notes a poll, with the excuse that a start would have at that time.
     pub fn note(&mut self, (monotonic, now): (Duration, DateTime<Utc>), present: Option<Excuse>) {
         self.next = monotonic + INTERVAL;
         if std::mem::replace(&mut self.is_open, present.is_some()) {

@@ -57,7 +57,7 @@ impl Meter {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn look(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+    pub fn poll(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
         self.note(&running(clients, &self.id)?.map(|seen| seen.probes).unwrap_or_default());
         Ok(())
     }

@@ -113,11 +113,11 @@ impl Neighbours {
         suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
         suspects.retain(|it| !is_stopped_orphan(&setting.state, it));
         let caller = Caller::new(failing, &setting.state);
-        let look = Look { clients, setting, caller, all: &all, now };
+        let poll = Poll { clients, setting, caller, all: &all, now };
         let mut list = Vec::new();
         for container in suspects {
             let signal = signalled.get(&container.id).copied();
-            let neighbour = look.at(&container, signal, earlier.as_deref_mut())?;
+            let neighbour = poll.at(&container, signal, earlier.as_deref_mut())?;
             list.extend(neighbour.map(|it| (container.name, it)));
         }
         if let Some(earlier) = earlier {
@@ -150,8 +150,8 @@ impl Neighbours {
     }
 }
 
-/// One look at the neighbours of a failing container.
-struct Look<'a> {
+/// One poll of the neighbours of a failing container.
+struct Poll<'a> {
     clients: &'a Clients<'a>,
     setting: &'a Setting,
     caller: Caller<'a>,
@@ -160,7 +160,7 @@ struct Look<'a> {
     now: DateTime<Utc>,
 }
 
-impl Look<'_> {
+impl Poll<'_> {
     /// Inspects a container that was last `signalled` at that time; `None` if it tells nothing.
     fn at(
         &self,
@@ -168,7 +168,7 @@ impl Look<'_> {
         signalled: Option<DateTime<Utc>>,
         earlier: Option<&mut Recollection>,
     ) -> Result<Option<Neighbour>, Problem> {
-        let Look { clients, setting, .. } = *self;
+        let Poll { clients, setting, .. } = *self;
         let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
         // renew keeps it down for the sake of a snapshot, so waiting is of no use.
         if seen.state == State::Exited && self.was_own_stop(container) {
@@ -213,7 +213,7 @@ impl Look<'_> {
         since: DateTime<Utc>,
         earlier: Option<&mut Recollection>,
     ) -> Result<Readiness, Problem> {
-        let Look { clients, setting, .. } = *self;
+        let Poll { clients, setting, .. } = *self;
         let origin = self.origin(container, seen);
         let proof = proof(&Signs {
             standing,

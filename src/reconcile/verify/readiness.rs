@@ -38,7 +38,7 @@ pub(super) fn ports(
 ) -> Result<Ports, Problem> {
     let Some(open) = tcp_ports(seen.id.as_str(), seen.pid) else { return Ok(Ports::Unknown) };
     let listens = match seen.network_mode == "host" {
-        true => listeners::look(clients, seen)?.is_some_and(|it| !it.listened.own.is_empty()),
+        true => listeners::poll(clients, seen)?.is_some_and(|it| !it.listened.own.is_empty()),
         false => !open.is_empty(),
     };
     // In a shared network it may serve on the loopback address, which renew does not note.
@@ -53,12 +53,12 @@ pub(super) fn ports(
     })
 }
 
-/// The evidence of the earlier looks of a watch. The engine remembers only five health checks, and nobody
+/// The evidence of the earlier polls of a watch. The engine remembers only five health checks, and nobody
 /// the time at which a port was opened.
 #[derive(Default)]
 pub(super) struct Recollection {
     first: BTreeMap<Start, Readiness>,
-    /// The neighbours that have had their first look.
+    /// The neighbours that have had their first poll.
     seen: BTreeSet<Start>,
     pub idleness: Idleness,
 }
@@ -76,11 +76,11 @@ impl Recollection {
         now: DateTime<Utc>,
         group: impl FnOnce() -> Result<Option<BTreeSet<ContainerId>>, Problem>,
     ) -> Result<Readiness, Problem> {
-        let is_first_look = self.seen.insert(start.clone());
+        let is_first_poll = self.seen.insert(start.clone());
         let present = match (proof, self.first.get(&start)) {
             (Proof::Missing, _) => return Ok(Readiness::Unknown),
             (_, Some(first)) => return Ok(*first),
-            (Proof::Port, None) if is_first_look => Readiness::Probable(now),
+            (Proof::Port, None) if is_first_poll => Readiness::Probable(now),
             (Proof::Port | Proof::Health(_), None) => proof.at_once(now),
             (Proof::Idleness, None) => match group()?.and_then(|it| self.idleness.shown_by(it)) {
                 Some(at) => Readiness::Probable(at),
@@ -104,11 +104,11 @@ mod tests {
         let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
         let start = (ContainerId("a".to_owned()), at(0));
         for (first, expected) in [(Proof::Port, Probable(at(1))), (Proof::Missing, Proven(at(2)))] {
-            let mut looks = Recollection::default();
-            let mut look =
-                |proof, time| looks.readiness(start.clone(), proof, at(time), || Ok(None));
-            look(first, 1).unwrap();
-            assert_eq!(look(Proof::Port, 2), Ok(expected));
+            let mut polls = Recollection::default();
+            let mut poll =
+                |proof, time| polls.readiness(start.clone(), proof, at(time), || Ok(None));
+            poll(first, 1).unwrap();
+            assert_eq!(poll(Proof::Port, 2), Ok(expected));
         }
     }
 }

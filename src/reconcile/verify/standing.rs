@@ -13,7 +13,7 @@ use crate::stacks::model::storage::data::{mounted, written_by};
 use crate::state::StateDir;
 use crate::state::containers::conduct::Endpoints;
 
-/// One look from a failing container at the others.
+/// One poll from a failing container at the others.
 pub(super) struct Caller<'a> {
     failing: &'a Inspected,
     state: &'a StateDir,

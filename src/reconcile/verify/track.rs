@@ -1,4 +1,4 @@
-//! Follows one container over the looks of a watch, and turns each into a sign. Changes nothing.
+//! Follows one container over the polls of a watch, and turns each into a sign. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,23 +23,23 @@ use crate::sys::process::processes;
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
 
-/// The memory of the earlier looks at a container. Its durations are monotonic times.
+/// The memory of the earlier polls of a container. Its durations are monotonic times.
 pub(super) struct Track {
     /// The time that the container had before this watch, from an earlier run.
     head_start: Duration,
-    /// The first look at which it was not well. Its timeout counts from there.
+    /// The first poll at which it was not well. Its timeout counts from there.
     unwell_since: Option<Duration>,
     /// The start of its present run.
     started_at: Option<DateTime<Utc>>,
-    /// The look from which it has been up for long enough.
+    /// The poll from which it has been up for long enough.
     steady_from: Duration,
     /// True if it has been good in its present run.
     was_well: bool,
-    /// True if the last look found it ended.
+    /// True if the last poll found it ended.
     had_ended: bool,
-    /// The first look at which the process of its present run was gone.
+    /// The first poll at which the process of its present run was gone.
     gone_since: Option<Duration>,
-    /// Its restart count at the last look.
+    /// Its restart count at the last poll.
     restarts: u64,
     /// The part of that count which is no evidence.
     forgiven: u64,
@@ -49,18 +49,18 @@ pub(super) struct Track {
     unexcused_before_try: u64,
     /// The length of its last run that has crashed.
     crashed_after: Option<TimeDelta>,
-    /// The looks at its neighbours.
+    /// The polls of its neighbours.
     pub inquiry: Inquiry,
     /// The exit by design that its present run follows, if it does.
     planned_exit: Option<PlannedExit>,
     /// The sockets of its owed ports when it was first good.
     sockets: Option<BTreeSet<u64>>,
     /// True once it has closed one of them. A supervisor may start a program again and again that listens
-    /// before it crashes, and only frequent looks see the gaps.
+    /// before it crashes, and only frequent polls see the gaps.
     pub has_reopened: bool,
     /// What it was last seen to wait for, in words.
     pub awaited: Option<String>,
-    /// The rest of its time at the last look at which it was not well.
+    /// The rest of its time at the last poll at which it was not well.
     pub time_left: Option<Duration>,
 }
 
@@ -73,7 +73,7 @@ enum PlannedExit {
 }
 
 impl Track {
-    /// Begins with the first look.
+    /// Begins with the first poll.
     pub fn new(
         clients: &Clients<'_>,
         subject: &Subject,
@@ -109,24 +109,24 @@ impl Track {
         }
     }
 
-    /// The start of the run that the next look is about. If the container has crashed and runs again,
+    /// The start of the run that the next poll is about. If the container has crashed and runs again,
     /// that is the one before.
     pub fn start_of_judged_run(&self, seen: &Inspected) -> DateTime<Utc> {
         let started = match seen.restart_count.saturating_sub(self.restarts) {
             0 => seen.started_at,
             1 if !seen.has_process() => seen.started_at,
-            // The first look knows no earlier start.
+            // The first poll knows no earlier start.
             _ if self.started_at == seen.started_at => seen.created,
             _ => self.started_at,
         };
         started.unwrap_or_default()
     }
 
-    /// Reads a look.
+    /// Reads a poll.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn look(
+    pub fn poll(
         &mut self,
         clients: &Clients<'_>,
         subject: &Subject,
@@ -143,7 +143,7 @@ impl Track {
             self.gone_since = None;
         }
         let sign = match self.sign(clients, subject, seen)? {
-            // The next looks show the exit. An engine that never learns of it has the timeout.
+            // The next polls show the exit. An engine that never learns of it has the timeout.
             Sign::Well | Sign::Unsettled if has_ended_unnoticed(clients, seen) => {
                 let since = *self.gone_since.get_or_insert(now);
                 if now - since < subject.timeout { Sign::Unsettled } else { Sign::Exited }
@@ -185,7 +185,7 @@ impl Track {
     }
 
     /// The best excuse that the `neighbours` give for the `sign` of a `run`, and the one that gives it.
-    /// The look at them was `asked` for at that monotonic time, and has ended `now`.
+    /// The poll of them was `asked` for at that monotonic time, and has ended `now`.
     pub fn excuse<'n>(
         &mut self,
         neighbours: &'n Neighbours,
@@ -206,7 +206,7 @@ impl Track {
     }
 
     /// Returns true if a container that has crashed is coming up, and has not outlived its last run by far.
-    /// A look between two crashes shows a start like any other, so only the end of that run tells.
+    /// A poll between two crashes shows a start like any other, so only the end of that run tells.
     fn may_crash_again(&self, sign: Sign, seen: &Inspected, now: DateTime<Utc>) -> bool {
         let Some((life, started)) = self.crashed_after.zip(seen.started_at) else { return false };
         matches!(sign, Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_))

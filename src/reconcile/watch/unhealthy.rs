@@ -24,17 +24,17 @@ const PATIENCE: TimeDelta = TimeDelta::minutes(2);
 /// The most lines of a check that a message quotes.
 const LINES_MAX: usize = 3;
 
-/// One look at the host.
-struct Look<'a> {
+/// One poll of the host.
+struct Poll<'a> {
     clients: &'a Clients<'a>,
     config: &'a Config,
     containers: Vec<Container>,
     open: Vec<OpenProblem>,
-    /// The time of the next look.
+    /// The time of the next poll.
     next: Option<DateTime<Utc>>,
 }
 
-/// Reviews these `services`. Returns the time until the next look, which is at most `every`, if one is needed.
+/// Reviews these `services`. Returns the time until the next poll, which is at most `every`, if one is needed.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -47,26 +47,26 @@ pub(super) fn review(
     let (containers, open) =
         (clients.engine()?.all_compose_containers()?, events::own_problems(config));
     let has_unhealthy = containers.iter().any(|it| StatusText::Unhealthy.is_in(&it.status));
-    let mut look = Look { clients, config, containers, open, next: None };
+    let mut poll = Poll { clients, config, containers, open, next: None };
     for service in services {
         let name = service.name.as_str();
-        if (has_unhealthy || look.announced(name).is_some())
+        if (has_unhealthy || poll.announced(name).is_some())
             && let Ok(record) = StateDir::at(&config.state_dir).record(name)
         {
-            let checks = look.at_service(service, &record)?;
+            let checks = poll.at_service(service, &record)?;
             if !matches!(checks, Checks::Acknowledged)
-                && (look.announced(name).is_some()
+                && (poll.announced(name).is_some()
                     || matches!(checks, Checks::Failed(_) | Checks::Failing))
             {
-                look.again_at(clients.clock.now() + every);
+                poll.again_at(clients.clock.now() + every);
             }
             events::publish_checks(config, clients.clock.now(), name, &checks);
         }
     }
-    Ok(look.next.map(|at| (at - clients.clock.now()).to_std().unwrap_or_default()))
+    Ok(poll.next.map(|at| (at - clients.clock.now()).to_std().unwrap_or_default()))
 }
 
-impl Look<'_> {
+impl Poll<'_> {
     fn at_service(&mut self, service: &Service, record: &Record) -> Result<Checks, Problem> {
         let (name, now) = (service.name.as_str(), self.clients.clock.now());
         if self.config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {

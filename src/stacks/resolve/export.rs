@@ -146,7 +146,7 @@ impl Export {
         &self.trail
     }
 
-    /// The files of the commit, for a look that no stack depends on.
+    /// The files of the commit, for a poll that no stack depends on.
     pub fn listing(&self) -> &Listing {
         &self.listing
     }

@@ -67,7 +67,7 @@ pub struct OpenProblem {
     /// The failures of a service's compose services. Earlier releases did not note them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) faults: Option<KnownFaults>,
-    /// The first look that found a problem gone, which ends only once it has stayed away.
+    /// The first poll that found a problem gone, which ends only once it has stayed away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) well_since: Option<DateTime<Utc>>,
 }

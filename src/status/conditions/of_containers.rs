@@ -80,8 +80,8 @@ pub(super) fn unknown_health(service: &ServiceStatus, _: &Circumstances<'_>) -> 
 
 pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
     let is_seen = seen_now(service, at.status).is_some();
-    let last_look = last_look(service).filter(|_| !is_seen).unwrap_or(at.status.at);
-    let is_overdue = |entry: &&LeftDown| is_overdue(entry, last_look);
+    let last_poll = last_poll(service).filter(|_| !is_seen).unwrap_or(at.status.at);
+    let is_overdue = |entry: &&LeftDown| is_overdue(entry, last_poll);
     let mut found = Vec::new();
     for LeftDown { compose_service: member, since, .. } in
         service.record.left_down.iter().filter(is_overdue)
@@ -123,7 +123,7 @@ pub fn suspensions(service: &ServiceStatus, host: &HostStatus) -> Option<Vec<Lef
             let mut stored = service.record.left_down.iter();
             let overdue = stored.find(|it| {
                 it.compose_service == entry.compose_service
-                    && last_look(service).is_some_and(|at| is_overdue(it, at))
+                    && last_poll(service).is_some_and(|at| is_overdue(it, at))
             });
             Some(overdue.unwrap_or(entry).clone())
         }
@@ -133,7 +133,7 @@ pub fn suspensions(service: &ServiceStatus, host: &HostStatus) -> Option<Vec<Lef
 }
 
 /// The time at which a run last saw the containers.
-fn last_look(service: &ServiceStatus) -> Option<DateTime<Utc>> {
+fn last_poll(service: &ServiceStatus) -> Option<DateTime<Utc>> {
     service.last_run.map(|run| run.at).or(service.since())
 }
 
@@ -153,7 +153,7 @@ fn outages(service: &ServiceStatus, host: &HostStatus) -> impl Iterator<Item = I
         .filter(|it| !matches!(it.what, Exited { runs: true, .. } | Unhealthy | Suspended(_)))
 }
 
-/// The incidents of the compose services that should run; `None` unless the look at the engine decides.
+/// The incidents of the compose services that should run; `None` unless the poll of the engine decides.
 fn seen_now<'s>(
     service: &'s ServiceStatus,
     host: &HostStatus,

@@ -7,7 +7,7 @@ use super::fs::real;
 use super::mount_table::{self, MountEntry};
 use crate::sys::container;
 
-/// Returns true unless a look at the host fails to find a path.
+/// Returns true unless looking on the host fails to find a path.
 pub(crate) fn may_exist(path: &Path) -> bool {
     path.exists() || !container::sees(path)
 }

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use super::job::{Job, Progress};
 
-/// The time between two looks at the progress. Most children end before the first.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// The time between two polls of the progress. Most children end before the first.
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) struct Deadline<'j> {
     /// The time limit that a message names.
@@ -14,8 +14,8 @@ pub(super) struct Deadline<'j> {
     began: Instant,
     without_progress: Duration,
     progress: Option<&'j Progress>,
-    /// The time of the last look, and the size that it found.
-    last_look: (Instant, Option<u64>),
+    /// The time of the last poll, and the size that it found.
+    last_poll: (Instant, Option<u64>),
 }
 
 impl<'j> Deadline<'j> {
@@ -26,7 +26,7 @@ impl<'j> Deadline<'j> {
             began: now,
             without_progress: job.deadline,
             progress: job.progress.as_ref().filter(|progress| progress.limit > job.deadline),
-            last_look: (now, None),
+            last_poll: (now, None),
         }
     }
 
@@ -36,10 +36,10 @@ impl<'j> Deadline<'j> {
     }
 
     pub fn has_passed(&mut self, now: Instant) -> bool {
-        let (looked_at, before) = self.last_look;
-        if let Some(progress) = self.progress.filter(|_| now >= looked_at + LOOK_EVERY) {
+        let (polled_at, before) = self.last_poll;
+        if let Some(progress) = self.progress.filter(|_| now >= polled_at + POLL_EVERY) {
             let bytes = progress.bytes();
-            self.last_look = (now, Some(bytes));
+            self.last_poll = (now, Some(bytes));
             if before.is_some_and(|before| before != bytes) {
                 self.end = now + self.without_progress;
             }

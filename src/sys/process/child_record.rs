@@ -182,8 +182,8 @@ mod tests {
     fn a_record_goes_with_a_child_that_ends_by_itself() {
         let dir = tempfile::tempdir().unwrap();
         let record = dir.path().join("child");
-        let look = format!("test \"${MARK}\" = '{}' && test -e \"${MARK}\"", record.display());
-        let done = SystemExec::default().run(&sh(&look, record.clone())).unwrap();
+        let poll = format!("test \"${MARK}\" = '{}' && test -e \"${MARK}\"", record.display());
+        let done = SystemExec::default().run(&sh(&poll, record.clone())).unwrap();
         assert_eq!(done.exit, Exit::Code(0), "it is written down, and marked");
         assert!(!record.exists());
         SystemExec::default().run(&sh("kill -9 $$", record.clone())).unwrap();

@@ -57,7 +57,7 @@ impl Marks {
             if let Ok(marks) = Marks::open_in(parent) {
                 return Ok(marks);
             }
-            // The next look tells whether this worked.
+            // The next poll tells whether this worked.
             let _ = rustix::fs::mkdir(parent.join(name), Mode::RWXU);
         }
         Marks::open_in(parent)

@@ -23,7 +23,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::engine_outage::is_up_since;
 use crate::reconcile::observe::hooks::{is_overdue, still_running};
 use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Verdicts, look_again};
+use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Verdicts, poll_again};
 use crate::stacks::model::hooks;
 use crate::sys::sha256::sha256;
 use crate::wait::Resumable;
@@ -60,13 +60,13 @@ impl Launcher<'_> {
                 };
                 let started = self.start_hook(&id, service);
                 started.map_err(|problem| against_change(container, problem))?;
-                return Err(look_again(self.clients, POLL_INTERVAL));
+                return Err(poll_again(self.clients, POLL_INTERVAL));
             };
             if hook.has_process() {
                 if is_overdue(self.service, hook.created, self.clients.clock.now()) {
                     return Ok(Some(Launched::Later(still_running(&name))));
                 }
-                return Err(look_again(self.clients, POLL_INTERVAL));
+                return Err(poll_again(self.clients, POLL_INTERVAL));
             }
             if hook.exit_code != 0 {
                 let complaint = format!("pre_start[{index}] exited with code {}", hook.exit_code);

@@ -61,11 +61,11 @@ pub(in crate::reconcile::preflight) fn mounting(
         };
     }
     if data.iter().any(|place| matches!(place, Data::Path(_))) {
-        let look = clients.round.earlier_look(clients.clock);
-        let Some(look) = look.filter(|_| clients.info().is_some_and(|info| !info.is_podman)) else {
+        let poll = clients.round.earlier_poll(clients.clock);
+        let Some(poll) = poll.filter(|_| clients.info().is_some_and(|info| !info.is_podman)) else {
             return Ok(engine.every_container()?);
         };
-        let mounts = look.all_containers(engine)?.iter().flat_map(|it| &it.mounts);
+        let mounts = poll.all_containers(engine)?.iter().flat_map(|it| &it.mounts);
         let binds = mounts.filter(|it| it.kind == "bind" && it.writable);
         let same = binds.filter(|mount| written(mount).is_some_and(|it| data.contains(&it)));
         sources.extend(same.map(|mount| mount.source.clone()));

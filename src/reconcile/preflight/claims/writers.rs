@@ -60,9 +60,9 @@ pub fn of(
     // The engine finds only the very same path. An earlier list tells the folders above and below it.
     let mut asked = data.to_vec();
     if data.iter().any(|place| matches!(place, Data::Path(_)))
-        && let Some(look) = clients.round.earlier_look(clients.clock)
+        && let Some(poll) = clients.round.earlier_poll(clients.clock)
     {
-        asked.extend(look.all_containers(clients.engine()?)?.iter().flat_map(overlapping));
+        asked.extend(poll.all_containers(clients.engine()?)?.iter().flat_map(overlapping));
     }
     let mut found = Vec::new();
     for container in mounting(clients, &asked)? {

@@ -231,7 +231,7 @@ fn postpone(scope: RunScope<'_>) -> Problem {
 /// A giver's wait for the locks of its takers.
 #[derive(Default)]
 pub struct TakerWait {
-    /// The taker that was busy at the last look.
+    /// The taker that was busy at the last poll.
     taker: Option<String>,
     lock: LockWait,
 }

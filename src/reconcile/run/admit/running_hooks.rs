@@ -13,7 +13,7 @@ use crate::reconcile::observe::hooks::{is_disturbed_by, is_overdue, running};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::verify::{POLL_INTERVAL, look_again};
+use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
 use crate::wait::Resumable;
 
 /// The time that a compose by hand gets after a hook, to start the next one or the container.
@@ -47,7 +47,7 @@ scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_
             now - self.began >= scope.service.verify.timeout
                 && hooks.iter().all(|hook| is_overdue(scope.service, hook.created, scope.now()))
         };
-        if is_over { Ok(()) } else { Err(look_again(clients, POLL_INTERVAL)) }
+        if is_over { Ok(()) } else { Err(poll_again(clients, POLL_INTERVAL)) }
     }
 }
 

@@ -40,7 +40,7 @@ pub fn move_for(
     for (reference, planned) in moved_by_others(&plan.observation, actions) {
         pulled_tags::regain(cx, record.lock, record, reference, planned)?;
     }
-    // Without actions, no later look would see that.
+    // Without actions, no later poll would see that.
     if actions.is_empty() && !due.is_empty() {
         plan.observe_again(scope, record)?;
     }

@@ -1,4 +1,4 @@
-//! The last look of a run at how its containers behave. It finds those that fail although the run has
+//! The last poll of a run at how its containers behave. It finds those that fail although the run has
 //! not touched them, and notes what later verdicts go by. Changes no container.
 
 use std::collections::BTreeSet;

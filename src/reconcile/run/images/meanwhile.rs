@@ -18,8 +18,8 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::state::Record;
 use crate::wait::{Halt, Resumable};
 
-/// The time between two looks at the containers. An event of the engine brings one forward.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// The time between two polls of the containers. An event of the engine brings one forward.
+const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// The time after which healing is tried again for what it has left down.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
@@ -30,10 +30,10 @@ type Down = BTreeMap<ServiceKey, usize>;
 /// The watch over the containers during a build.
 #[derive(Default)]
 pub struct Meanwhile {
-    /// The monotonic time of the next look.
-    next_look: Duration,
-    /// The time of the last look.
-    looked_at: DateTime<Utc>,
+    /// The monotonic time of the next poll.
+    next_poll: Duration,
+    /// The time of the last poll.
+    polled_at: DateTime<Utc>,
     /// The containers that the last healing left down, on purpose or not.
     left_down: Down,
     /// The monotonic time at which those count again.
@@ -46,11 +46,11 @@ impl Meanwhile {
     pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
         let clients = scope.cx.clients;
         if !clients.fault.swap(false, Ordering::SeqCst)
-            && clients.clock.monotonic() < self.next_look
+            && clients.clock.monotonic() < self.next_poll
         {
             return false;
         }
-        (self.next_look, self.looked_at) = (clients.clock.monotonic() + LOOK_EVERY, scope.now());
+        (self.next_poll, self.polled_at) = (clients.clock.monotonic() + POLL_EVERY, scope.now());
         let Ok(down) = down(scope, record) else { return false };
         let is_due = clients.clock.monotonic() >= self.retry_at;
         self.left_down.retain(|key, _| down.contains_key(key) && !is_due);
@@ -70,7 +70,7 @@ impl Meanwhile {
         match healed {
             Ok(report) if report.tried.is_empty() => {}
             Ok(report) => {
-                history::publish(scope.cx, record.lock, &report.without_secrets(), self.looked_at);
+                history::publish(scope.cx, record.lock, &report.without_secrets(), self.polled_at);
             }
             Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
                 log::warn!("{}: {problem}", scope.name());

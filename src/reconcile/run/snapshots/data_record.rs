@@ -46,7 +46,7 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
     if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
-    scope.cx.clients.round.end_engine_look();
+    scope.cx.clients.round.end_engine_poll();
     log::info!(target: STEP_LOG, "{}: restore the data (from its snapshot)", scope.name());
     scope.cx.clients.show(Doing::new(Phase::Restoring, "the data"));
     restore::finish(scope.cx.clients, scope.name(), record)?;

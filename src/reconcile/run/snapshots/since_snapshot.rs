@@ -37,7 +37,7 @@ pub fn observe(
     })
 }
 
-/// Calls `work` after a last look. Only the run that has `taken` the snapshot has seen all traffic.
+/// Calls `work` after a last poll. Only the run that has `taken` the snapshot has seen all traffic.
 pub fn with_neighbourhood<T>(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -48,7 +48,7 @@ pub fn with_neighbourhood<T>(
     let mut unseen = Traffic::late(members.keys.clone(), taken);
     let mut seen = scope.traffic.map(|it| it.borrow_mut()).filter(|it| it.since == taken);
     let traffic = seen.as_deref_mut().unwrap_or(&mut unseen);
-    traffic.look(scope.cx.clients)?;
+    traffic.poll(scope.cx.clients)?;
     work(&Neighbourhood::of(members.engine, traffic, &members.keys)?)
 }
 
@@ -70,7 +70,7 @@ pub fn in_demand(
         return Ok(Keys::new());
     }
     let mut traffic = Traffic::of(clients.clone(), scope.now());
-    traffic.look(scope.cx.clients)?;
+    traffic.poll(scope.cx.clients)?;
     let host = Neighbourhood::of(members.engine, &traffic, &members.keys)?;
     let mut accounted_for = ties.with_sidecars(&circle.members);
     accounted_for.extend(circle.members.iter().flat_map(|key| ties.needs(key)));

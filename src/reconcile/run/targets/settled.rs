@@ -32,9 +32,9 @@ pub fn observe(
     }
     let sharing = &scope.cx.clients.round;
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
-    let is_shared = sharing.engine_look().is_some();
+    let is_shared = sharing.engine_poll().is_some();
     let observation = target.observe(scope, record, &[].into());
-    sharing.end_engine_look();
+    sharing.end_engine_poll();
     let observation = observation?;
     if let Some(needed) = sharing.needed() {
         return Err(Halt::Repeat(needed));

@@ -1,4 +1,4 @@
-//! The last look before a rollback: a container that is visibly at work on its data may be in the
+//! The last poll before a rollback: a container that is visibly at work on its data may be in the
 //! middle of a migration, and is left running. If it does not come up, a person has to decide. Changes
 //! no container.
 
@@ -23,7 +23,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, demands_rollback, holds_data};
 use crate::reconcile::verify::meter::Meter;
 use crate::reconcile::verify::neighbours::around;
-use crate::reconcile::verify::{Verdict, look_again};
+use crate::reconcile::verify::{Verdict, poll_again};
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::wait::{PAUSE_MAX, Resumable};
@@ -107,7 +107,7 @@ impl WorkCheck {
         }
         let clients = scope.cx.clients;
         for (.., meter) in &mut self.meters {
-            meter.look(clients)?;
+            meter.poll(clients)?;
         }
         let elapsed = clients.clock.monotonic() - self.began.0;
         let (mut is_over, mut undecided) = (elapsed >= self.window, BTreeMap::new());
@@ -129,7 +129,7 @@ impl WorkCheck {
         }
         if !is_over {
             clients.show(Doing::new(Phase::Verifying, "whether the new containers are at work"));
-            return Err(look_again(clients, PAUSE_MAX));
+            return Err(poll_again(clients, PAUSE_MAX));
         }
         for (key, (work, worker)) in self.busiest(scope)? {
             let mut why = format!("{worker} is at work, and may be migrating data");

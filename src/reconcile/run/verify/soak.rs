@@ -20,9 +20,9 @@ use crate::wait::{Halt, Resumable};
 
 /// The watch of a change whose containers have been verified.
 pub struct Soak {
-    /// A second look at the containers that crashed in their wave: a later one may have brought
+    /// A second poll of the containers that crashed in their wave: a later one may have brought
     /// what they need.
-    second_look: Watch,
+    second_poll: Watch,
     /// The watch of the good containers, once it has begun.
     watch: Option<Watch>,
     /// True if the run only heals, so that no rollback and no lease slot depend on the watch.
@@ -51,7 +51,7 @@ impl Soak {
             && scope.service.lease.is_none()
             && started(plan, applied).iter().all(|key| record.service(key).is_some())
             && Comparison::new(plan, record).changed(applied).is_empty();
-        Soak { second_look: Watch::new(scope.cx.clients, crashed), watch: None, yields_to_fault }
+        Soak { second_poll: Watch::new(scope.cx.clients, crashed), watch: None, yields_to_fault }
     }
 
     /// Watches until a whole `verify.soak` has passed without a restart.
@@ -64,8 +64,8 @@ impl Soak {
     ) -> Resumable<()> {
         let (clients, time) = (scope.cx.clients, scope.service.verify.soak);
         if self.watch.is_none() {
-            watching(clients, &mut self.second_look, |watch| watch.verify(clients))?;
-            applied.verdicts.extend(self.second_look.verdicts());
+            watching(clients, &mut self.second_poll, |watch| watch.verify(clients))?;
+            applied.verdicts.extend(self.second_poll.verdicts());
             let good = applied.verdicts.keys().filter(|key| applied.is_good(key));
             applied.verified = good.cloned().collect();
             if all_go_back(scope, plan, record, applied)? {

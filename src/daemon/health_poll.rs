@@ -1,4 +1,4 @@
-//! The look at the engine that all questions to the daemon share. It is taken only when somebody asks, and on a
+//! The poll of the engine that all questions to the daemon share. It is taken only when somebody asks, and on a
 //! thread of its own, so that an engine which hangs keeps nobody waiting.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,28 +14,28 @@ use crate::sys::threads::mutex::locked;
 use crate::sys::time::clock::Clock;
 
 /// Asks the engine. What it does not answer is left out.
-pub(crate) type LookAtEngine = fn(&Config) -> EngineSight;
+pub(crate) type PollEngine = fn(&Config) -> EngineSight;
 
-/// A little less than the interval of the page, so that many pages cause no more looks than one.
+/// A little less than the interval of the page, so that many pages cause no more polls than one.
 const FRESH_FOR: Duration = Duration::from_millis(4_700);
-/// The age up to which a look stands in for the next one, if that is late.
+/// The age up to which a poll stands in for the next one, if that is late.
 const USABLE_FOR: Duration = Duration::from_secs(12);
-/// The bounds of the time that a look gets. Between them it is three times what the last one took.
+/// The bounds of the time that a poll gets. Between them it is three times what the last one took.
 const PATIENCE_MIN: Duration = Duration::from_millis(750);
 const PATIENCE_MAX: Duration = Duration::from_secs(2);
 
-pub(super) struct HealthLook {
-    look: LookAtEngine,
+pub(super) struct HealthPoll {
+    poll: PollEngine,
     clock: Arc<dyn Clock>,
-    looks: Mutex<Looks>,
+    polls: Mutex<Polls>,
     ended: Condvar,
 }
 
 /// All times are monotonic.
 #[derive(Default)]
-struct Looks {
+struct Polls {
     last: Option<Taken>,
-    /// The beginning of the look that is under way.
+    /// The beginning of the poll that is under way.
     began: Option<Duration>,
 }
 
@@ -47,47 +47,47 @@ struct Taken {
     after_change: Option<DateTime<Utc>>,
 }
 
-impl HealthLook {
-    pub fn new(look: LookAtEngine, clock: Arc<dyn Clock>) -> Arc<HealthLook> {
-        Arc::new(HealthLook { look, clock, looks: Mutex::default(), ended: Condvar::new() })
+impl HealthPoll {
+    pub fn new(poll: PollEngine, clock: Arc<dyn Clock>) -> Arc<HealthPoll> {
+        Arc::new(HealthPoll { poll, clock, polls: Mutex::default(), ended: Condvar::new() })
     }
 
-    /// A recent look from after the `last_change`. It is empty if the engine is too slow.
+    /// A recent poll from after the `last_change`. It is empty if the engine is too slow.
     pub fn get(
         self: &Arc<Self>,
         config: &Arc<Config>,
         last_change: Option<DateTime<Utc>>,
     ) -> Arc<EngineSight> {
-        let mut looks = locked(&self.looks);
+        let mut polls = locked(&self.polls);
         let now = self.clock.monotonic();
-        let within = |looks: &Looks, age_max| {
-            let last = looks.last.as_ref().filter(|last| now < last.began + age_max)?;
+        let within = |polls: &Polls, age_max| {
+            let last = polls.last.as_ref().filter(|last| now < last.began + age_max)?;
             (last.after_change == last_change).then(|| Arc::clone(&last.sight))
         };
-        if let Some(sight) = within(&looks, FRESH_FOR) {
+        if let Some(sight) = within(&polls, FRESH_FOR) {
             return sight;
         }
-        if looks.began.is_none() {
+        if polls.began.is_none() {
             let (shared, config) = (Arc::clone(self), Arc::clone(config));
             let take = move || shared.take(&config, now, last_change);
-            looks.began =
+            polls.began =
                 thread::Builder::new().name("health".to_owned()).spawn(take).ok().map(|_| now);
         }
-        let answered = looks.last.as_ref().filter(|last| !last.sight.is_empty());
+        let answered = polls.last.as_ref().filter(|last| !last.sight.is_empty());
         let patience =
             answered.map_or(PATIENCE_MIN, |last| last.took * 3).clamp(PATIENCE_MIN, PATIENCE_MAX);
-        let left = (looks.began.unwrap_or_default() + patience).saturating_sub(now);
-        let waited = self.ended.wait_timeout_while(looks, left, |looks| looks.began.is_some());
-        let (looks, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        within(&looks, USABLE_FOR).unwrap_or_default()
+        let left = (polls.began.unwrap_or_default() + patience).saturating_sub(now);
+        let waited = self.ended.wait_timeout_while(polls, left, |polls| polls.began.is_some());
+        let (polls, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        within(&polls, USABLE_FOR).unwrap_or_default()
     }
 
     fn take(&self, config: &Config, began: Duration, after_change: Option<DateTime<Utc>>) {
         let sight =
-            Arc::new(catch_unwind(AssertUnwindSafe(|| (self.look)(config))).unwrap_or_default());
+            Arc::new(catch_unwind(AssertUnwindSafe(|| (self.poll)(config))).unwrap_or_default());
         let took = self.clock.monotonic().saturating_sub(began);
-        *locked(&self.looks) =
-            Looks { last: Some(Taken { sight, began, took, after_change }), began: None };
+        *locked(&self.polls) =
+            Polls { last: Some(Taken { sight, began, took, after_change }), began: None };
         self.ended.notify_all();
     }
 }

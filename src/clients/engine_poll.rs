@@ -16,18 +16,18 @@ use crate::problem::Problem;
 use crate::sys::threads::mutex::locked;
 use crate::sys::time::clock::Clock;
 
-/// The newest look at one engine.
+/// The newest poll of one engine.
 #[derive(Default)]
-pub struct LatestEngineLook(Mutex<Option<Arc<EngineLook>>>);
+pub struct LatestEnginePoll(Mutex<Option<Arc<EnginePoll>>>);
 
-impl LatestEngineLook {
-    /// Returns the look, or begins a new one if it began before the monotonic time `oldest` or a
+impl LatestEnginePoll {
+    /// Returns the poll, or begins a new one if it began before the monotonic time `oldest` or a
     /// request has failed.
-    pub fn since(&self, oldest: Duration, clock: &dyn Clock) -> Arc<EngineLook> {
+    pub fn since(&self, oldest: Duration, clock: &dyn Clock) -> Arc<EnginePoll> {
         let mut latest = locked(&self.0);
         let began = clock.monotonic();
-        latest.take_if(|look| look.began < oldest || look.failed.load(Ordering::SeqCst));
-        let begin = || EngineLook { began, began_at: clock.now(), ..EngineLook::default() };
+        latest.take_if(|poll| poll.began < oldest || poll.failed.load(Ordering::SeqCst));
+        let begin = || EnginePoll { began, began_at: clock.now(), ..EnginePoll::default() };
         Arc::clone(latest.get_or_insert_with(|| Arc::new(begin())))
     }
 }
@@ -35,9 +35,9 @@ impl LatestEngineLook {
 /// Answers by question. A run that has the same question as another waits for that answer.
 type Answers<Q, A> = Mutex<BTreeMap<Q, Arc<OnceLock<A>>>>;
 
-/// One look at the engine and the registries.
+/// One poll of the engine and the registries.
 #[derive(Default)]
-pub struct EngineLook {
+pub struct EnginePoll {
     /// The wall time at which it began. No answer is older.
     pub began_at: DateTime<Utc>,
     /// The engine's description of itself.
@@ -50,7 +50,7 @@ pub struct EngineLook {
     digests: Answers<(Named, Option<String>), Result<Digest, LookupFailure>>,
 }
 
-impl EngineLook {
+impl EnginePoll {
     /// Returns the connection to the engine.
     ///
     /// # Errors
@@ -105,7 +105,7 @@ impl EngineLook {
         answer.get_or_init(ask).clone()
     }
 
-    /// Ends the look after a failure, so that only the runs which waited for the answer share
+    /// Ends the poll after a failure, so that only the runs which waited for the answer share
     /// it.
     fn checked<'a, T>(&self, answer: &'a Result<T, Problem>) -> Result<&'a T, Problem> {
         self.failed.fetch_or(answer.is_err(), Ordering::SeqCst);
