@@ -10,7 +10,7 @@ use super::printing::output;
 use super::printing::output::EXIT_SETUP;
 use super::printing::screen::Screen;
 use crate::config::{ConfigFile, NotifyTarget};
-use crate::notices::{Trial, test_receivers};
+use crate::notices::{TestResult, test_receivers};
 use crate::problem::{Cause, Problem};
 use crate::state::history::StoredProblem;
 use crate::sys::exec::SystemExec;
@@ -94,18 +94,18 @@ fn test(file: Option<&ConfigFile>, signals: &Signals) -> Result<Document, Vec<Pr
         return Err(vec![Problem::setup(Cause::Config, message, resolution)]);
     }
     let exec = SystemExec::until(signals.stop.cancel().clone());
-    let trials = test_receivers(&config, &exec, &SystemClock::default());
-    let ok = !trials.iter().any(|trial| matches!(trial, Trial::Failed(_)));
+    let results = test_receivers(&config, &exec, &SystemClock::default());
+    let ok = !results.iter().any(|result| matches!(result, TestResult::Failed(_)));
     let mut receivers = Vec::new();
-    for (index, (receiver, trial)) in config.notify.iter().zip(trials).enumerate() {
+    for (index, (receiver, outcome)) in config.notify.iter().zip(results).enumerate() {
         let kind = match receiver.target {
             NotifyTarget::Command(_) => "command",
             NotifyTarget::Url(_) | NotifyTarget::UrlFile(_) => receiver.kind.word(),
         };
-        let (result, message) = match trial {
-            Trial::Delivered(answer) => ("delivered", answer),
-            Trial::Failed(why) => ("failed", why),
-            Trial::Skipped(why) => ("skipped", why.to_owned()),
+        let (result, message) = match outcome {
+            TestResult::Delivered(answer) => ("delivered", answer),
+            TestResult::Failed(why) => ("failed", why),
+            TestResult::Skipped(why) => ("skipped", why.to_owned()),
         };
         receivers.push(ReceiverPart { name: format!("notify[{index}]"), kind, result, message });
     }

@@ -29,7 +29,7 @@ use crate::config::checks::disk;
 use crate::config::value::{ValueError, warning};
 use crate::config::{ConfigFile, Diagnostic, LoadError, Loaded, Service};
 use crate::stacks::source::choices::folders_in_working_tree;
-use crate::stacks::stack::trial::Trial;
+use crate::stacks::stack::dry_run::DryRun;
 use crate::sys::env;
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::{Clock, SystemClock};
@@ -173,7 +173,7 @@ fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u
                 .screen
                 .item("", &format!("in no stack, so checked only for their form: {files}"));
         }
-        let stand_ins = Trial::take_stand_ins(&mut report.warnings);
+        let stand_ins = DryRun::take_stand_ins(&mut report.warnings);
         text.extend(stand_ins.map(|line| one_line(&line) + "\n"));
         text += &format!("read by compose {version}\n\n");
     }

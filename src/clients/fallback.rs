@@ -145,14 +145,14 @@ fn ask(clients: &Clients<'_>, image: &Named) -> Result<Digest, LookupFailure> {
     if let Some(silence) = clients.backoffs().into_iter().find(|it| it.registry == name) {
         return Err(unanswered(silence.why));
     }
-    let trial = clients.shared.as_ref().map(|(shared, _)| shared.begin_trial(registry));
-    let most = if matches!(trial, Some(None)) { Patience::Short } else { Patience::Long };
+    let pending = clients.shared.as_ref().map(|(shared, _)| shared.begin_lookup(registry));
+    let most = if matches!(pending, Some(None)) { Patience::Short } else { Patience::Long };
     let (began, answer) = request_with_retries(clients, image, most);
     // The engine has time limits of its own, and reports them like any other error.
     let is_slow = clients.clock.monotonic().saturating_sub(began) >= REGISTRY_TIMEOUT;
     let failure = match answer {
         Ok(digest) => {
-            trial.into_iter().flatten().for_each(|trial| trial.succeed());
+            pending.into_iter().flatten().for_each(|pending| pending.succeed());
             clients.record_engine_request(registry, None);
             return Ok(digest);
         }

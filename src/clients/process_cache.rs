@@ -46,20 +46,20 @@ enum Reached {
 }
 
 /// A lookup through the engine that may take long. It counts as failed unless it succeeds.
-pub(super) struct Trial<'c> {
+pub(super) struct PendingLookup<'c> {
     cache: &'c ProcessCache,
     registry: &'c str,
     result: Option<Reached>,
 }
 
-impl Trial<'_> {
+impl PendingLookup<'_> {
     /// Ends it with an answer of the registry.
     pub(super) fn succeed(mut self) {
         self.result = Some(Reached::Lately);
     }
 }
 
-impl Drop for Trial<'_> {
+impl Drop for PendingLookup<'_> {
     fn drop(&mut self) {
         let mut all = locked(&self.cache.through_engine);
         all.remove(self.registry);
@@ -139,13 +139,13 @@ impl ProcessCache {
 
     /// Permits a long wait for the engine, unless another run is just finding out whether the
     /// registry answers it at all: a silent one must not occupy every worker.
-    pub(super) fn begin_trial<'c>(&'c self, registry: &'c str) -> Option<Trial<'c>> {
+    pub(super) fn begin_lookup<'c>(&'c self, registry: &'c str) -> Option<PendingLookup<'c>> {
         let mut all = locked(&self.through_engine);
         if all.get(registry) == Some(&Reached::NotYet) {
             return None;
         }
         all.entry(registry.to_owned()).or_insert(Reached::NotYet);
-        Some(Trial { cache: self, registry, result: None })
+        Some(PendingLookup { cache: self, registry, result: None })
     }
 
     /// Records that a registry timed out at the monotonic time `now`.
@@ -205,11 +205,11 @@ mod tests {
     #[test]
     fn one_run_waits_for_a_registry_until_it_has_answered_the_engine() {
         let shared = ProcessCache::default();
-        let first = shared.begin_trial("r").unwrap();
-        assert!(shared.begin_trial("r").is_none() && shared.begin_trial("other").is_some());
+        let first = shared.begin_lookup("r").unwrap();
+        assert!(shared.begin_lookup("r").is_none() && shared.begin_lookup("other").is_some());
         drop(first);
-        shared.begin_trial("r").unwrap().succeed();
-        let both = [shared.begin_trial("r"), shared.begin_trial("r")];
+        shared.begin_lookup("r").unwrap().succeed();
+        let both = [shared.begin_lookup("r"), shared.begin_lookup("r")];
         assert!(both.iter().all(Option::is_some));
     }
 

@@ -37,7 +37,7 @@ const OF_HOST: [&str; 3] = ["/etc/machine-id", "/etc/localtime", CERTS_DIR];
 /// So many folders with one parent are mounted through that.
 const SIBLINGS_MIN: usize = 3;
 
-const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+const PROBE_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The compose file that `init` writes beside renew.json.
 pub(crate) struct OwnStack {
@@ -214,7 +214,7 @@ impl OwnStack {
     /// Tries a mount in a container that ends at once. Unlike `-v`, `--mount` creates no missing source.
     fn can_mount(&self, clients: &Clients<'_>, source: &Path, options: &str) -> bool {
         let source = source.to_string_lossy().replace('"', "\"\"");
-        let job = Job::new("docker", TRIAL_DEADLINE)
+        let job = Job::new("docker", PROBE_DEADLINE)
             .env("PATH", env::search_path())
             .env("DOCKER_HOST", clients.docker_host())
             .args(["run", "--rm", "--network=none", "--entrypoint=true", "--mount"])

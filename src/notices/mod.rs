@@ -4,7 +4,7 @@
 //! In reading order: `select` decides who hears of a line; `text` words it, `markup` disarms it, and
 //! `fit` cuts it; `preset` builds the bodies and addresses; `deliver` sends them; `alerts`, `forge` and
 //! `host_status` serve the receivers that keep state, and `courier` chooses among them; `outbox` queues
-//! the jobs, with a thread per busy receiver; `trial` sends a test.
+//! the jobs, with a thread per busy receiver; `test_notice` sends a test.
 
 mod alerts;
 mod courier;
@@ -16,14 +16,14 @@ mod markup;
 mod outbox;
 mod preset;
 mod select;
+mod test_notice;
 mod text;
-mod trial;
 
 pub(crate) use courier::{is_behind, keeps_state};
 pub use outbox::Outbox;
 pub(crate) use select::is_forge;
 pub use select::is_wanted;
-pub(crate) use trial::{Trial, test_receivers};
+pub(crate) use test_notice::{TestResult, test_receivers};
 
 #[cfg(test)]
 mod tests;

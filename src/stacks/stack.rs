@@ -3,6 +3,7 @@
 pub mod builds;
 pub mod containment;
 pub mod desired;
+pub mod dry_run;
 pub mod ignored_keys;
 pub mod overlaps;
 pub mod own;
@@ -14,7 +15,6 @@ pub mod respell;
 pub mod sealed_env;
 pub mod secrets;
 pub mod settings;
-pub mod trial;
 pub mod upgrade;
 pub mod working_tree;
 

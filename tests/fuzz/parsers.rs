@@ -113,7 +113,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
     ("splits a list of paths, and only hashes their metadata", &["git/worktree/fingerprint.rs"]),
     ("picks ids from git's log of a branch, which git then checks", &["git/repair.rs"]),
-    ("drops the lines that have the mark of ciphertext", &["stacks/stack/trial/copy.rs"]),
+    ("drops the lines that have the mark of ciphertext", &["stacks/stack/dry_run/copy.rs"]),
     ("hands on the end of a file, to be searched for a mark", &["git/objects/ending.rs"]),
     ("takes the target of a link as it is", &["git/objects/write_out.rs"]),
     (

@@ -308,7 +308,7 @@ const READS_PROSE: &[(&str, &str)] = &[
     ("cli/why/text.rs", "leaves out the advice to run `renew why`"),
     ("notices/text.rs", "leaves out the advice to look at output that it quotes"),
     ("init/settle.rs", "leaves out a note, and notes have no cause"),
-    ("stacks/stack/trial.rs", "sums up its own warnings in one line"),
+    ("stacks/stack/dry_run.rs", "sums up its own warnings in one line"),
     ("reconcile/pass/head.rs", "knows a folder without a service by its message"),
     ("events/transitions.rs", "gives a command once"),
     ("status/conditions.rs", "gives a command once"),

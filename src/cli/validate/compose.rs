@@ -11,8 +11,8 @@ use crate::config::discover::AllStacks;
 use crate::config::value::ValueError;
 use crate::config::{ConfigFile, Diagnostic, Loaded, Service, tree_top};
 use crate::problem::{Cause, Problem};
-use crate::stacks::stack::trial::Trial;
-use crate::stacks::stack::trial::copy::CloneCopy;
+use crate::stacks::stack::dry_run::DryRun;
+use crate::stacks::stack::dry_run::copy::CloneCopy;
 use crate::sys::disk::fs::real;
 use crate::sys::env;
 use crate::{config, git, init};
@@ -88,18 +88,18 @@ fn check_clone(
         None => (init::guess_stacks(&copy.root, &copy.files)?, &copy.root),
     };
     let guessed = if loaded.is_none() { &stacks.services[..] } else { &[] };
-    let mut trial =
-        Trial { compose: &compose, copy: &copy, here, guessed, found: Default::default() };
+    let mut dry_run =
+        DryRun { compose: &compose, copy: &copy, here, guessed, found: Default::default() };
     for service in &stacks.services {
         let has_failed =
             checked.errors.iter().any(|it| it.service.as_deref() == Some(service.name.as_str()));
-        let projects = if has_failed { Vec::new() } else { trial.check(service) };
+        let projects = if has_failed { Vec::new() } else { dry_run.check(service) };
         checked.services.push((service.clone(), projects));
     }
     let mut left_out = Vec::new();
     for file in stacks.candidates.iter().map(|it| here.join(it)) {
-        if !trial.found.read.contains(&file) {
-            trial.check_stray(&file);
+        if !dry_run.found.read.contains(&file) {
+            dry_run.check_stray(&file);
             left_out.push(copy.shown(&file.to_string_lossy()));
         }
     }
@@ -108,8 +108,8 @@ fn check_clone(
         let problem = ValueError::new("found no stack to check", hint);
         checked.errors.push(Diagnostic::of_file(git.top(), problem).because(&Cause::NoStacks));
     }
-    checked.errors.extend(trial.found.errors);
-    checked.warnings.extend(trial.found.warnings);
+    checked.errors.extend(dry_run.found.errors);
+    checked.warnings.extend(dry_run.found.warnings);
     if let Some(Loaded { mut config, .. }) = loaded {
         config.services = stacks.services;
         checked.warnings.retain(|Diagnostic { service, reason, .. }| {

@@ -16,7 +16,7 @@ use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
 use crate::reconcile::snapshots::cover;
 use crate::reconcile::snapshots::cover::Cover;
-use crate::reconcile::snapshots::obstacles::Trial;
+use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::snapshots::survey::Surveyor;
 use crate::reconcile::verify::coverage::{self, Gap};
 use crate::secrets;
@@ -162,7 +162,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
     let surveyor =
-        Surveyor { cx, service, stacks: &stacks, desired: &desired, trial: Trial::Everywhere };
+        Surveyor { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };
     let snapshot_obstacles = surveyor.lasting_obstacles();
     let has_cover = service.takes_snapshots() && snapshot_obstacles.is_empty();
     // An obstacle that may pass is the business of the plan.

@@ -28,14 +28,14 @@ pub const LEAVE_OUT: &str = "take it out of snapshot";
 pub const MOVE_OR_LEAVE_OUT: &str =
     "move the data to ext4, XFS or btrfs, or take it out of snapshot";
 
-/// The time limit of the trial of `cp`.
-const TRIAL_DEADLINE: Duration = Duration::from_secs(60);
+/// The time limit of the probe of `cp`.
+const PROBE_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The file systems on which two empty folders are made and exchanged, to see if that works.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Trial {
+pub enum Probe {
     Everywhere,
-    /// Those that are not known to be good. A plan should write nothing, and a copy has its own trial.
+    /// Those that are not known to be good. A plan should write nothing, and a copy has its own probe.
     InDoubt,
 }
 
@@ -44,7 +44,7 @@ pub struct Obstacles<'a> {
     pub cx: &'a Context<'a>,
     /// Its stacks as git declares them.
     pub stacks: &'a Stacks,
-    pub trial: Trial,
+    pub probe: Probe,
 }
 
 impl Obstacles<'_> {
@@ -56,14 +56,14 @@ impl Obstacles<'_> {
                 "make the temporary directory writable",
             )
         };
-        let trial = TempDir::create_in(&temp_dir()).map_err(no_folder)?;
-        for job in folders::trial_jobs(trial.path(), TRIAL_DEADLINE).map_err(no_folder)? {
+        let probe = TempDir::create_in(&temp_dir()).map_err(no_folder)?;
+        for job in folders::probe_jobs(probe.path(), PROBE_DEADLINE).map_err(no_folder)? {
             let complaint = match self.cx.clients.exec.run(&job) {
                 Ok(done) if done.ok() => continue,
                 Ok(done) => done.complaint().lines().next().unwrap_or_default().to_owned(),
                 Err(error) => error.to_string(),
             };
-            let complaint = complaint.replace(&*trial.path().to_string_lossy(), "");
+            let complaint = complaint.replace(&*probe.path().to_string_lossy(), "");
             return Err(impossible(
                 format!("a trial of cp and sync failed: {complaint}"),
                 "install those of GNU coreutils",
@@ -116,7 +116,7 @@ impl Obstacles<'_> {
 
     fn check_exchange(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let beside = place.parent().unwrap_or(place);
-        if self.trial == Trial::InDoubt && folders::is_known_to_exchange(beside) {
+        if self.probe == Probe::InDoubt && folders::is_known_to_exchange(beside) {
             return Ok(());
         }
         folders::try_exchange(beside).map_err(|cause| match cause.kind() {

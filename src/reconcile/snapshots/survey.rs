@@ -6,7 +6,7 @@ use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::obstacles::{LEAVE_OUT, Obstacles, Trial, check_users, denied};
+use super::obstacles::{LEAVE_OUT, Obstacles, Probe, check_users, denied};
 use super::users::Users;
 use super::{candidates, impossible, places, why_impossible};
 use crate::config::Service;
@@ -103,7 +103,7 @@ pub struct Surveyor<'a> {
     /// The stacks as git declares them.
     pub stacks: &'a Stacks,
     pub desired: &'a Desired,
-    pub trial: Trial,
+    pub probe: Probe,
 }
 
 impl Surveyor<'_> {
@@ -267,7 +267,7 @@ impl Surveyor<'_> {
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
-        Obstacles { cx: self.cx, stacks: self.stacks, trial: self.trial }
+        Obstacles { cx: self.cx, stacks: self.stacks, probe: self.probe }
     }
 
     /// Checks the real copies against the limit, and each disk against its floor. Returns the spare

@@ -25,7 +25,7 @@ use crate::sys::{container, env};
 const BLOCK_BYTES: u64 = 512;
 
 /// The largest file whose reflink is tried. The writers of a file wait meanwhile.
-const TRIAL_BYTES_MAX: u64 = 64 << 20;
+const PROBE_BYTES_MAX: u64 = 64 << 20;
 
 /// The space that the files of a folder take: without holes, and each hard link once.
 ///
@@ -75,7 +75,7 @@ pub(crate) fn size_without_reflinks(folder: &Path) -> io::Result<u64> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let (from, to) = (open(path, flags, Mode::empty())?, unnamed_in(folder)?);
         Ok(is_nocow(&from) == is_nocow(&to)
-            && (bytes > TRIAL_BYTES_MAX || ioctl_ficlone(to, from).is_ok()))
+            && (bytes > PROBE_BYTES_MAX || ioctl_ficlone(to, from).is_ok()))
     };
     sum(folder, Limit::NONE, |path, meta| meta.is_file() && shares(path, meta.len()) != Ok(true))
         .map(Option::unwrap_or_default)
@@ -197,19 +197,19 @@ pub(crate) fn try_exchange(folder: &Path) -> io::Result<()> {
     exchange_in(TempDir::create_in(folder)?.path())
 }
 
-/// Returns true if a folder lies on ext4 or XFS, which need no such trial (statfs(2)).
+/// Returns true if a folder lies on ext4 or XFS, which need no such probe (statfs(2)).
 pub(crate) fn is_known_to_exchange(folder: &Path) -> bool {
     rustix::fs::statfs(folder).is_ok_and(|disk| matches!(disk.f_type, 0xEF53 | 0x5846_5342))
 }
 
 fn exchange_in(empty: &Path) -> io::Result<()> {
-    let trial = ["one", "other"].map(|name| empty.join(name));
-    trial.iter().try_for_each(fs::create_dir)?;
-    exchange(&trial[0], &trial[1]).map_err(|cause| {
+    let probe = ["one", "other"].map(|name| empty.join(name));
+    probe.iter().try_for_each(fs::create_dir)?;
+    exchange(&probe[0], &probe[1]).map_err(|cause| {
         let why = format!("its file system cannot exchange two folders: {cause}");
         io::Error::new(io::ErrorKind::Unsupported, why)
     })?;
-    trial.iter().try_for_each(fs::remove_dir)
+    probe.iter().try_for_each(fs::remove_dir)
 }
 
 /// Gives the empty folder `copy` the `chattr +C` of `folder`, which `cp` does not carry over.
@@ -221,9 +221,9 @@ pub(crate) fn inherit_nocow(folder: &Path, copy: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The same jobs as for a copy, on a file in the empty folder `trial`.
-pub(crate) fn trial_jobs(trial: &Path, deadline: Duration) -> io::Result<[Job; 2]> {
-    let [from, to] = ["from", "to"].map(|name| trial.join(name));
+/// The same jobs as for a copy, on a file in the empty folder `probe`.
+pub(crate) fn probe_jobs(probe: &Path, deadline: Duration) -> io::Result<[Job; 2]> {
+    let [from, to] = ["from", "to"].map(|name| probe.join(name));
     [&from, &to].into_iter().try_for_each(fs::create_dir)?;
     fs::write(from.join("file"), b"trial")?;
     // A real file system may take long to write.

@@ -20,7 +20,7 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::impossible;
-use crate::reconcile::snapshots::obstacles::Trial;
+use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::snapshots::outside::Outside;
 use crate::reconcile::snapshots::survey::{Listed, Origin, Survey, Surveyor};
 use crate::state::Record;
@@ -49,8 +49,8 @@ pub fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
     let RunScope { cx, service, .. } = scope;
     // What `snapshot: true` takes must not fail later, which would block the change.
     let is_final = service.snapshots_all_data() && !scope.is_preview();
-    let trial = if is_final { Trial::Everywhere } else { Trial::InDoubt };
-    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, trial }
+    let probe = if is_final { Probe::Everywhere } else { Probe::InDoubt };
+    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
 }
 
 /// The listed data and the ties to it, found once in a run.

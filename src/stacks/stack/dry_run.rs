@@ -33,7 +33,7 @@ use reading::{Reading, Rejection};
 const STAND_INS: &str = "checked with stand-ins for ";
 
 /// The check of one clone.
-pub(crate) struct Trial<'a> {
+pub(crate) struct DryRun<'a> {
     pub compose: &'a Compose<'a>,
     pub copy: &'a CloneCopy<'a>,
     /// The folder of the copy that stands for `repo.dir`.
@@ -43,7 +43,7 @@ pub(crate) struct Trial<'a> {
     pub found: Findings,
 }
 
-/// What a trial has found so far.
+/// What a dry run has found so far.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub errors: Vec<Diagnostic>,
@@ -61,7 +61,7 @@ struct Tried<'a> {
     names: Option<BTreeSet<String>>,
 }
 
-impl<'a> Trial<'a> {
+impl<'a> DryRun<'a> {
     /// Takes the `warnings` that only name stand-ins away, and sums them up. A clone can never clear them.
     pub fn take_stand_ins(warnings: &mut Vec<Diagnostic>) -> Option<String> {
         let taken = Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS)));

@@ -15,14 +15,18 @@ use crate::sys::exec::Exec;
 use crate::sys::time::clock::Clock;
 
 /// The end of one receiver's test, with words that hold no secret.
-pub(crate) enum Trial {
+pub(crate) enum TestResult {
     Delivered(String),
     Failed(String),
     Skipped(&'static str),
 }
 
 /// Tests all receivers at once. The results are in the order of `notify`.
-pub(crate) fn test_receivers(config: &Config, exec: &dyn Exec, clock: &dyn Clock) -> Vec<Trial> {
+pub(crate) fn test_receivers(
+    config: &Config,
+    exec: &dyn Exec,
+    clock: &dyn Clock,
+) -> Vec<TestResult> {
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for (index, receiver) in config.notify.iter().enumerate() {
@@ -34,10 +38,10 @@ pub(crate) fn test_receivers(config: &Config, exec: &dyn Exec, clock: &dyn Clock
     })
 }
 
-fn test(config: &Config, index: usize, post: &Post<'_>) -> Trial {
+fn test(config: &Config, index: usize, post: &Post<'_>) -> TestResult {
     match keeps(post.receiver) {
-        Keeps::Alerts => return Trial::Skipped("a test would raise a real alert"),
-        Keeps::Statuses => return Trial::Skipped("a forge takes only the status of a commit"),
+        Keeps::Alerts => return TestResult::Skipped("a test would raise a real alert"),
+        Keeps::Statuses => return TestResult::Skipped("a forge takes only the status of a commit"),
         Keeps::Nothing => {}
     }
     let notice = Notice {
@@ -46,8 +50,8 @@ fn test(config: &Config, index: usize, post: &Post<'_>) -> Trial {
         config: config.path.clone(),
     };
     match post.send_once(&notice.message()) {
-        Ok(receipt) => Trial::Delivered(receipt.to_string()),
-        Err(miss) => Trial::Failed(hide(&miss.why)),
+        Ok(receipt) => TestResult::Delivered(receipt.to_string()),
+        Err(miss) => TestResult::Failed(hide(&miss.why)),
     }
 }
 
