@@ -34,7 +34,7 @@ Example:
 
 fn run(file: Option<&ConfigFile>) -> u8 {
     output::print_result(load::load(file).and_then(|usable| {
-        let status = status::engine::overview(status::survey(&usable, &[])?);
+        let status = status::engine::overview(status::scan(&usable, &[])?);
         Ok(metrics::text(&usable.config, &status))
     }))
 }

@@ -20,7 +20,7 @@ use super::printing::screen::Screen;
 use crate::config::ConfigFile;
 use crate::control;
 use crate::problem::Problem;
-use crate::status::{Kind, Overview, Survey};
+use crate::status::{HostScan, Kind, Overview};
 use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The `status` command.
@@ -134,7 +134,7 @@ fn watch(file: Option<&ConfigFile>, args: &Args, signals: &Signals) -> u8 {
 }
 
 fn load_and_read(file: Option<&ConfigFile>, names: &[String]) -> Overview {
-    or_errors(load::load(file).and_then(|usable| survey(&usable, names).map(engine::overview)))
+    or_errors(load::load(file).and_then(|usable| scan(&usable, names).map(engine::overview)))
 }
 
 /// Makes an overview of the problems that have prevented one.
@@ -146,7 +146,7 @@ pub fn or_errors(read: Result<Overview, Vec<Problem>>) -> Overview {
 ///
 /// # Errors
 /// Fails if this host has no service of one of these names.
-pub fn survey<'c>(usable: &'c UsableConfig, names: &[String]) -> Result<Survey<'c>, Vec<Problem>> {
+pub fn scan<'c>(usable: &'c UsableConfig, names: &[String]) -> Result<HostScan<'c>, Vec<Problem>> {
     for name in names {
         load::service(&usable.config, name).map_err(|problem| usable.errors_and(problem))?;
     }
@@ -154,9 +154,9 @@ pub fn survey<'c>(usable: &'c UsableConfig, names: &[String]) -> Result<Survey<'
         Ok(live) => (live, None),
         Err(silence) => (None, Some(silence.into())),
     };
-    let mut survey = Survey::read(&usable.config, SystemClock::default().now(), live);
-    survey.status.problems.splice(0..0, usable.file_errors.iter().cloned());
-    survey.add(Kind::SilentDaemon, silence);
-    survey.select(names);
-    Ok(survey)
+    let mut scan = HostScan::read(&usable.config, SystemClock::default().now(), live);
+    scan.status.problems.splice(0..0, usable.file_errors.iter().cloned());
+    scan.add(Kind::SilentDaemon, silence);
+    scan.select(names);
+    Ok(scan)
 }

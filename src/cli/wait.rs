@@ -25,7 +25,7 @@ use crate::state::StateDir;
 use crate::state::history::StoredProblem;
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::headline;
-use crate::status::{AnswersPart, Conditions, HeadPart, Overview, ServiceStatus, Survey};
+use crate::status::{AnswersPart, Conditions, HeadPart, HostScan, Overview, ServiceStatus};
 use crate::sys::time::clock::{Clock, SystemClock};
 use awaited::{AwaitedCommit, absence};
 
@@ -162,13 +162,13 @@ fn poll(
     (signals, left): (&Signals, Duration),
 ) -> Result<Poll, Vec<Problem>> {
     let config = load::load(file)?.config;
-    let mut survey = Survey::read(&config, SystemClock::default().now(), None);
-    if !survey.status.problems.is_empty() {
-        return Err(survey.status.problems);
+    let mut scan = HostScan::read(&config, SystemClock::default().now(), None);
+    if !scan.status.problems.is_empty() {
+        return Err(scan.status.problems);
     }
-    let head = match survey.status.services.is_empty() {
+    let head = match scan.status.services.is_empty() {
         true => Head::load(&StateDir::at(&config.state_dir), &config.path),
-        false => survey.status.head().cloned(),
+        false => scan.status.head().cloned(),
     };
     let has_come = commit.has_come(&config, head.as_ref(), &signals.stop);
     let has_come = has_come.map_err(|problem| vec![problem])?;
@@ -181,11 +181,11 @@ fn poll(
     let lacking = names.iter().find(|name| config.service_here(name).is_err());
     let lacking =
         lacking.map(|name| CommitAnswer::pending(format!("{name} is not on this host yet")));
-    survey.select(names);
-    for service in &mut survey.status.services {
+    scan.select(names);
+    for service in &mut scan.status.services {
         service.answers.answer_for(commit.id().unwrap_or_default());
     }
-    let host = engine::overview_within(survey, left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE));
+    let host = engine::overview_within(scan, left.clamp(ENGINE_PATIENCE_MIN, engine::DEADLINE));
     let mut answer = match has_come {
         true => lacking.unwrap_or_else(|| host.answer_for(head.as_ref())),
         false => absence(&config, &host.conditions),

@@ -81,9 +81,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 
 /// Only the JSON form has the health.
 fn read(usable: &UsableConfig, names: &[String], args: &Args) -> Result<Overview, Vec<Problem>> {
-    match status::survey(usable, names) {
-        Ok(survey) if args.has(JSON) => Ok(status::engine::overview(survey)),
-        Ok(survey) => Ok(survey.overview()),
+    match status::scan(usable, names) {
+        Ok(scan) if args.has(JSON) => Ok(status::engine::overview(scan)),
+        Ok(scan) => Ok(scan.overview()),
         Err(unknown) => of_removed(usable, &names[0]).ok_or(unknown),
     }
 }

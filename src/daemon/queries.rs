@@ -13,7 +13,7 @@ use crate::state::history::ProblemSince;
 use crate::state::runs::skipped;
 use crate::status::metrics::{self, DaemonCounters};
 use crate::status::summary::Summary;
-use crate::status::{Overview, Survey, page};
+use crate::status::{HostScan, Overview, page};
 use crate::sys::threads::mutex::locked;
 use crate::sys::time::clock::Clock;
 
@@ -91,15 +91,15 @@ impl Queries {
     }
 
     fn read(&self, config: &Arc<Config>) -> Overview {
-        let mut survey = Survey::read(config, self.clock.now(), Some(self.shared.live()));
-        let last_change = survey
+        let mut scan = HostScan::read(config, self.clock.now(), Some(self.shared.live()));
+        let last_change = scan
             .status
             .services
             .iter()
             .filter_map(|it| it.record.at.max(it.last_change().map(|entry| entry.last_at)))
             .max();
-        survey.see(Ok(&self.engine.get(config, last_change)));
-        survey.overview()
+        scan.see(Ok(&self.engine.get(config, last_change)));
+        scan.overview()
     }
 }
 

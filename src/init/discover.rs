@@ -25,7 +25,7 @@ use doco_cd::Deployment;
 use tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
 
 /// The compose files that are asked for, and how they refer to each other.
-struct Survey<'t> {
+struct ComposeFileScan<'t> {
     tree: &'t Tree,
     files: Vec<&'t PathBuf>,
     /// The files that another includes or extends, each with that one.
@@ -49,21 +49,21 @@ enum Found {
 /// # Errors
 /// Fails if there is none until the operator has chosen a file.
 pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<(), Problem> {
-    let survey = Survey::new(tree, &draft.selection);
-    let folders: BTreeSet<&Path> = survey.files.iter().map(|file| folder_of(file)).collect();
+    let scan = ComposeFileScan::new(tree, &draft.selection);
+    let folders: BTreeSet<&Path> = scan.files.iter().map(|file| folder_of(file)).collect();
     let (mut explained, mut choices) = (BTreeSet::new(), BTreeMap::new());
     for folder in folders {
         let (mut left_out, mut is_open) = (None, false);
-        match survey.examine(folder, &draft.selection) {
+        match scan.examine(folder, &draft.selection) {
             Found::Stacks(stacks) => {
                 for stack in stacks {
-                    left_out = add(&survey, stack, repository, draft).err();
+                    left_out = add(&scan, stack, repository, draft).err();
                 }
             }
             Found::LeftOut(why) => left_out = Some(why),
             Found::Nothing => is_open = true,
         }
-        let variants = survey.variants(folder);
+        let variants = scan.variants(folder);
         let is_unused = |file: &&PathBuf| draft.files().all(|used| used != *file);
         let may_be_meant = is_open
             || variants.iter().all(is_unused)
@@ -76,7 +76,7 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
             explained.insert(folder);
         }
     }
-    add_files(&survey, draft);
+    add_files(&scan, draft);
     offer(tree, &choices, draft)?;
     if !draft.services.is_empty() {
         draft.notes.push(
@@ -85,7 +85,7 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
                 .to_owned(),
         );
     }
-    survey.note_idle(&explained, draft);
+    scan.note_idle(&explained, draft);
     hosts::assign(tree, &sys::env::hostname(), draft);
     variables::configure(tree, draft);
     profiles::configure(tree, draft)?;
@@ -115,17 +115,17 @@ fn note_strays(draft: &mut Draft) {
 
 /// Notes the compose files of the repository that are in no service.
 pub fn note_idle(tree: &Tree, draft: &mut Draft) {
-    Survey::new(tree, &draft.selection).note_idle(&BTreeSet::new(), draft);
+    ComposeFileScan::new(tree, &draft.selection).note_idle(&BTreeSet::new(), draft);
 }
 
 /// Names a stack and adds it, unless it must not run.
 fn add(
-    survey: &Survey<'_>,
+    scan: &ComposeFileScan<'_>,
     mut service: DraftService,
     repository: &str,
     draft: &mut Draft,
 ) -> Result<(), String> {
-    let (tree, folder) = (survey.tree, service.folder().to_path_buf());
+    let (tree, folder) = (scan.tree, service.folder().to_path_buf());
     let files = service.compose_files.concat();
     let project = service.compose_project_name.clone().or_else(|| tree.declared_project(&files));
     // The top folder has the name that it was given on this host.
@@ -148,7 +148,7 @@ fn add(
             service.name
         ));
     }
-    let deployments = survey.deployments.iter().filter(|it| Some(&it.project) == project.as_ref());
+    let deployments = scan.deployments.iter().filter(|it| Some(&it.project) == project.as_ref());
     let mut env_files: Vec<&PathBuf> = deployments.flat_map(|it| &it.env_files).collect();
     env_files.retain(|file| {
         folder_of(file) != folder || name_of(file) != ".env" && !sops::is_sealed(tree, file)
@@ -257,8 +257,8 @@ fn is_complete(tree: &Tree, file: &Path) -> bool {
 }
 
 /// Finds the stacks that are files with names of their own. They are added if they outnumber the others.
-fn add_files(survey: &Survey<'_>, draft: &mut Draft) {
-    let tree = survey.tree;
+fn add_files(scan: &ComposeFileScan<'_>, draft: &mut Draft) {
+    let tree = scan.tree;
     let mut files: Vec<&PathBuf> = tree
         .files
         .iter()
@@ -266,14 +266,14 @@ fn add_files(survey: &Survey<'_>, draft: &mut Draft) {
             is_yaml(file)
                 && !is_hidden(file)
                 && draft.selection.covers(file)
-                && !survey.files.contains(file)
+                && !scan.files.contains(file)
                 && inactive::by_name(draft.selection.unnamed(&file.with_extension(""))).is_none()
-                && !survey.files.iter().any(|other| file.starts_with(folder_of(other)))
+                && !scan.files.iter().any(|other| file.starts_with(folder_of(other)))
                 && tree.yaml(file).is_stack()
         })
         .collect();
     let parts: BTreeSet<PathBuf> = files.iter().flat_map(|file| tree.named_by(file)).collect();
-    files.retain(|file| !parts.contains(*file) && !survey.parts.contains_key(*file));
+    files.retain(|file| !parts.contains(*file) && !scan.parts.contains_key(*file));
     if files.len() <= draft.services.len() {
         return draft.notes.extend((!files.is_empty()).then(|| {
             format!(
@@ -312,7 +312,7 @@ fn add_files(survey: &Survey<'_>, draft: &mut Draft) {
     }
 }
 
-impl<'t> Survey<'t> {
+impl<'t> ComposeFileScan<'t> {
     fn new(tree: &'t Tree, selection: &Selection) -> Self {
         let deployments = doco_cd::deployments(tree);
         let deployed =
@@ -336,7 +336,13 @@ impl<'t> Survey<'t> {
             let apart = laid_over.concat().into_iter().filter(|it| folder_of(it) != folder);
             parts.extend(apart.map(|part| (part, *file)));
         }
-        Survey { tree, off: inactive::switched_off(tree, &active), files, parts, deployments }
+        ComposeFileScan {
+            tree,
+            off: inactive::switched_off(tree, &active),
+            files,
+            parts,
+            deployments,
+        }
     }
 
     /// Finds the stacks of a folder. The operator's choice goes before doco-cd's, and that before

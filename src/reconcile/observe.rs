@@ -45,7 +45,7 @@ use crate::state::{Record, ServiceRecord};
 use definition::{definition_of, has_files, made_from};
 use health::{checks, crash_loop};
 use images::aging::Aging;
-use images::{ImageSurvey, builds, origin};
+use images::{ImageScan, builds, origin};
 use orphans::StoppedOrphans;
 use sharing::Joins;
 
@@ -234,13 +234,13 @@ fn images_of(
 ) -> Result<BTreeMap<String, ImageFact>, Problem> {
     let sources = Sources::of(stacks, service);
     let aging = Aging::of(desired, &sources);
-    let survey = ImageSurvey { clients, service, aging: &aging, containers };
+    let scan = ImageScan { clients, service, aging: &aging, containers };
     let mut images = BTreeMap::new();
     if let Some(fallback) = fallback {
-        images = survey.facts(fallback, &BTreeMap::new(), record)?;
+        images = scan.facts(fallback, &BTreeMap::new(), record)?;
         mounts::add_image_volumes(clients, fallback, facts, record, &mut images)?;
     }
-    images.extend(survey.facts(desired, &builds::bases(service, &sources), record)?);
+    images.extend(scan.facts(desired, &builds::bases(service, &sources), record)?);
     images::find_lacking_platforms(clients, desired, record, &mut images)?;
     origin::note(record, &images);
     mark_failed(record, &mut images);

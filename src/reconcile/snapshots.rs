@@ -2,7 +2,7 @@
 //! nothing but its own unused copies, unless a person asks.
 //!
 //! `places` finds the folders behind a list in `snapshot`, and `candidates` all that could be listed; `users`
-//! finds the containers that mount them, and `members` the ties between those; `survey` chooses what
+//! finds the containers that mount them, and `members` the ties between those; `data_scan` chooses what
 //! is copied, by its `obstacles`, and `cover` says so for `doctor`; `copy` takes the snapshot; `traffic` and `neighbours`
 //! see who could write meanwhile; `unattended` judges a change that a kill has left alone; `restore`
 //! exchanges the folders; `moves` follows data that a person has moved, and `move_over` notes what
@@ -11,13 +11,13 @@
 pub mod candidates;
 pub mod copy;
 pub mod cover;
+pub mod data_scan;
 pub mod members;
 pub mod neighbours;
 pub mod obstacles;
 pub mod outside;
 pub mod places;
 pub mod restore;
-pub mod survey;
 pub mod traffic;
 pub mod unattended;
 pub mod users;

@@ -252,7 +252,7 @@ impl<'a> Resolver<'a> {
         let (key, tree) = (self.key(spec, env), &self.revision.commit.tree);
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref())?;
-        let (detour, surveyed) = self.prepare_inputs(export, spec, &scope)?;
+        let (detour, scanned) = self.prepare_inputs(export, spec, &scope)?;
         let (compose_version, output, opened) = self.watched_config(export, &detour.scope)?;
         let message = output.as_ref().err().map_or("", |problem| problem.message.as_str());
         if let Some(problem) = export.links().escape_problem(&opened.escaping, message) {
@@ -261,7 +261,7 @@ impl<'a> Resolver<'a> {
         if export.write_missing_files(self.git, message)? {
             return self.resolve_in(export, spec, env, now);
         }
-        let named = self.named_files(export, spec, env, &opened, &surveyed);
+        let named = self.named_files(export, spec, env, &opened, &scanned);
         export.provide(self.git, &Vec::from_iter(named.iter().cloned()))?;
         let texts = self.env_texts(export, spec, env, &opened, &named);
         let all_texts = [self.compose_texts(export, spec), texts.clone()].concat();
@@ -293,7 +293,7 @@ impl<'a> Resolver<'a> {
             compose_version,
             compose: self.compose.executable(),
             tracked: export.object_ids(&opened.tracked),
-            untracked: self.stamps(export, spec, &opened, &named, surveyed, &model),
+            untracked: self.stamps(export, spec, &opened, &named, scanned, &model),
             submodules: export.submodules_of(opened.tracked.iter().chain(&mounted.all)),
             large,
             sources: export.mount_ids(&mounted.all),

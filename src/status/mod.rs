@@ -1,10 +1,11 @@
-//! The status that the commands print and the daemon serves. A `survey` reads the facts, `conditions` says
+//! The status that the commands print and the daemon serves. `host_scan` reads the facts, `conditions` says
 //! what is wrong, and the other files turn both into a document, metrics and a page.
 
 mod answer_parts;
 mod attention;
 mod conditions;
 mod host;
+mod host_scan;
 pub mod leases;
 mod live;
 pub mod metrics;
@@ -17,7 +18,6 @@ mod service;
 mod snapshots;
 mod stray_snapshots;
 pub(crate) mod summary;
-mod survey;
 pub mod time;
 mod unmanaged;
 
@@ -25,10 +25,10 @@ pub(crate) use answer_parts::{AnswersPart, HeadPart};
 pub use attention::Attention;
 pub(crate) use conditions::{Condition, Conditions, Kind, Urgency};
 pub use host::{Document, HostStatus};
+pub(crate) use host_scan::{HostScan, Overview};
 pub use live::{Live, LiveComponent, LiveConfig, LiveEnd, LiveRun, LiveService, LiveWorkers};
 pub use pushed::PushStatus;
 pub use releases::{KeptImage, KeptRelease};
 pub use self_update::UpdateStatus;
 pub use service::{ImagePart, PausePart, ServicePart, ServiceStatus};
 pub(crate) use snapshots::SnapshotPart;
-pub(crate) use survey::{Overview, Survey};

@@ -71,7 +71,7 @@ impl PushPasses for PushedSync {
 
     fn status_document(&self, config: &Config, service: Option<&str>) -> Result<Value, Problem> {
         let (usable, names) = (usable(config), Vec::from_iter(service.map(str::to_owned)));
-        let host = status::or_errors(status::survey(&usable, &names).map(status::engine::overview));
+        let host = status::or_errors(status::scan(&usable, &names).map(status::engine::overview));
         if service.is_some() {
             return Ok(why::remote(&usable, &host));
         }

@@ -7,7 +7,7 @@ use crate::cli::printing::output;
 use crate::cli::printing::screen::Screen;
 use crate::config::ConfigFile;
 use crate::decide::way_on::WayOn;
-use crate::status::Survey;
+use crate::status::HostScan;
 use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Follows up on the `typed` command, which has this exit `code`. Returns the exit code.
@@ -16,7 +16,7 @@ pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: WayOn, code: u
         return code;
     }
     let Ok(usable) = load::load(file) else { return code };
-    let host = Survey::read(&usable.config, SystemClock::default().now(), None).overview();
+    let host = HostScan::read(&usable.config, SystemClock::default().now(), None).overview();
     let mut lines = Vec::new();
     for name in &args.operands {
         let others = host.conditions.about(name).filter_map(|it| it.way_on);

@@ -9,7 +9,7 @@ use crate::cli::common::clients::clients;
 use crate::config::Config;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::poll_health;
-use crate::status::{Overview, Survey};
+use crate::status::{HostScan, Overview};
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
 
@@ -18,20 +18,20 @@ pub const DEADLINE: Duration = Duration::from_secs(10);
 /// The same beside a daemon, which reports a silent engine itself.
 const DEADLINE_WITH_DAEMON: Duration = Duration::from_secs(3);
 
-/// Adds a poll of the containers to a `survey`, and judges it.
-pub fn overview(survey: Survey<'_>) -> Overview {
-    let deadline = if survey.status.live.is_some() { DEADLINE_WITH_DAEMON } else { DEADLINE };
-    overview_within(survey, deadline)
+/// Adds a poll of the containers to a `scan`, and judges it.
+pub fn overview(scan: HostScan<'_>) -> Overview {
+    let deadline = if scan.status.live.is_some() { DEADLINE_WITH_DAEMON } else { DEADLINE };
+    overview_within(scan, deadline)
 }
 
 /// The same with another deadline.
-pub fn overview_within(mut survey: Survey<'_>, deadline: Duration) -> Overview {
+pub fn overview_within(mut scan: HostScan<'_>, deadline: Duration) -> Overview {
     // Before the first run no container is known.
     let is_known = |it: &ComposeAnswer<'_>| it.key.is_some() || it.position.is_some();
-    if survey.status.services.iter().any(|service| service.answers.all().iter().any(is_known)) {
-        survey.see(poll(survey.config, deadline).as_ref());
+    if scan.status.services.iter().any(|service| service.answers.all().iter().any(is_known)) {
+        scan.see(poll(scan.config, deadline).as_ref());
     }
-    survey.overview()
+    scan.overview()
 }
 
 /// Asks on a thread that may be left behind.

@@ -24,14 +24,14 @@ use local_image::{claims_of, is_here, parse, platform_of, suits};
 use origin::Origin;
 
 /// The poll of the images of one service.
-pub(super) struct ImageSurvey<'a> {
+pub(super) struct ImageScan<'a> {
     pub clients: &'a Clients<'a>,
     pub service: &'a Service,
     pub aging: &'a Aging<'a>,
     pub containers: &'a [Container],
 }
 
-impl ImageSurvey<'_> {
+impl ImageScan<'_> {
     /// The local and the registry state of every image that `desired` declares, and of the `bases`.
     pub fn facts(
         &self,
@@ -39,7 +39,7 @@ impl ImageSurvey<'_> {
         bases: &BTreeMap<&str, ImageCheck>,
         record: &Record,
     ) -> Result<BTreeMap<String, ImageFact>, Problem> {
-        let ImageSurvey { clients, service, aging, containers } = *self;
+        let ImageScan { clients, service, aging, containers } = *self;
         let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
         let now = clients.clock.now();
         for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {

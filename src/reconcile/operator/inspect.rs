@@ -16,8 +16,8 @@ use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
 use crate::reconcile::snapshots::cover;
 use crate::reconcile::snapshots::cover::Cover;
+use crate::reconcile::snapshots::data_scan::DataScanner;
 use crate::reconcile::snapshots::obstacles::Probe;
-use crate::reconcile::snapshots::survey::Surveyor;
 use crate::reconcile::verify::coverage::{self, Gap};
 use crate::secrets;
 use crate::stacks::model::privileges::all_asked_paths;
@@ -161,12 +161,12 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     });
     let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
-    let surveyor =
-        Surveyor { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };
-    let snapshot_obstacles = surveyor.lasting_obstacles();
+    let scanner =
+        DataScanner { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };
+    let snapshot_obstacles = scanner.lasting_obstacles();
     let has_cover = service.takes_snapshots() && snapshot_obstacles.is_empty();
     // An obstacle that may pass is the business of the plan.
-    let covers = has_cover.then(|| cover::of(&surveyor).ok()).flatten().unwrap_or_default();
+    let covers = has_cover.then(|| cover::of(&scanner).ok()).flatten().unwrap_or_default();
     // The check of the engine reports if that does not answer.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
     let references = stacks.list.iter().flat_map(misreadings).collect();

@@ -26,8 +26,8 @@ use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
 use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
 use crate::reconcile::preflight::{Blocked, values};
+use crate::reconcile::snapshots::data_scan::{DataScan, Listed};
 use crate::reconcile::snapshots::members::Members;
-use crate::reconcile::snapshots::survey::{Listed, Survey};
 use crate::reconcile::snapshots::unattended::new_containers;
 use crate::reconcile::verify::subject::Outset;
 use crate::stacks::source::worktree::Moving;
@@ -75,7 +75,7 @@ pub struct SnapshotProspect {
     /// The listed data and the ties to it, or the obstacle to finding them.
     pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
     /// The extent or the obstacle of a snapshot, by the folders that it is of.
-    pub surveys: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<Survey, Problem>>>,
+    pub scans: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<DataScan, Problem>>>,
     /// The compose services that stop for it, once that is certain.
     pub stopping: Keys,
 }
@@ -107,14 +107,14 @@ impl SnapshotProspect {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
             before.map(|it| &it.image_id) != now.map(|it| &it.image_id)
         });
-        let (data, surveys, stopping) = Default::default();
+        let (data, scans, stopping) = Default::default();
         SnapshotProspect {
             is_wanted,
             copied,
             is_first_start: !record.is_release(),
             begun,
             data,
-            surveys,
+            scans,
             stopping,
         }
     }

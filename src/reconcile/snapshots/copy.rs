@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::data_scan::Part;
 use super::obstacles::MOVE_OR_LEAVE_OUT;
 use super::places::holder;
-use super::survey::Part;
 use super::users::Users;
 use crate::clients::Clients;
 use crate::problem::{Cause, Problem};

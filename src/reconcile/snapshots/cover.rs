@@ -1,7 +1,7 @@
 //! Says which data of each stack a snapshot would copy now, for `renew doctor`. Changes nothing that lasts.
 
+use super::data_scan::{DataScanner, Listed};
 use super::places::entry_of;
-use super::survey::{Listed, Surveyor};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::problem::Problem;
@@ -18,28 +18,28 @@ pub struct Cover {
     pub unlisted: Vec<String>,
 }
 
-/// Surveys each stack that has writable data, as if all its images were to change.
+/// Scans each stack that has writable data, as if all its images were to change.
 ///
 /// # Errors
 /// Fails with an obstacle to listed data, or if the engine does not answer.
-pub fn of(surveyor: &Surveyor<'_>) -> Result<Vec<Cover>, Problem> {
-    let own: Keys = surveyor.desired.services().map(|(key, _)| key).collect();
-    let (listed, mut all) = (surveyor.listed()?, Vec::new());
-    for stack in &surveyor.stacks.list {
+pub fn of(scanner: &DataScanner<'_>) -> Result<Vec<Cover>, Problem> {
+    let own: Keys = scanner.desired.services().map(|(key, _)| key).collect();
+    let (listed, mut all) = (scanner.listed()?, Vec::new());
+    for stack in &scanner.stacks.list {
         let model = stack.model();
         let keys: Keys =
             model.services().map(|(it, _)| ServiceKey::new(model.project(), it)).collect();
         let mut of_stack: Listed = listed.clone();
         of_stack.retain(|_, wanted| !wanted.declaring.is_disjoint(&keys));
-        let survey = surveyor.survey(&of_stack, &DataRecord::default(), &own)?;
-        let mut uncopied = surveyor.uncopied(&survey.parts)?;
-        uncopied.retain(|_, users| survey.left_out.is_empty() && !users.is_disjoint(&keys));
-        of_stack.retain(|folder, _| !survey.left_out.contains_key(folder));
-        let folder = stack.folder(surveyor.cx.git.top());
+        let scan = scanner.scan(&of_stack, &DataRecord::default(), &own)?;
+        let mut uncopied = scanner.uncopied(&scan.parts)?;
+        uncopied.retain(|_, users| scan.left_out.is_empty() && !users.is_disjoint(&keys));
+        of_stack.retain(|folder, _| !scan.left_out.contains_key(folder));
+        let folder = stack.folder(scanner.cx.git.top());
         all.push(Cover {
             project: model.project().to_owned(),
             copied: of_stack.values().map(|it| entry_of(&it.data, model, &folder)).collect(),
-            left_out: survey.left_out.into_values().collect(),
+            left_out: scan.left_out.into_values().collect(),
             unlisted: uncopied.into_keys().collect(),
         });
     }

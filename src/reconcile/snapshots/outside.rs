@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::data_scan::Listed;
 use super::members::Members;
-use super::survey::Listed;
 use super::users::Users;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;

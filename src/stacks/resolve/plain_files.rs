@@ -146,8 +146,8 @@ impl<'a> PlainFiles<'a> {
         let resolver = self.resolver;
         let copy = env.copy_below(resolver.temp())?;
         let scope = resolver.scope(export, spec, copy.as_ref())?;
-        let (_, surveyed) = resolver.prepare_inputs(export, spec, &scope)?;
-        let paths = surveyed.all.iter().map(|path| export.surroundings().without_alias(path));
+        let (_, scanned) = resolver.prepare_inputs(export, spec, &scope)?;
+        let paths = scanned.all.iter().map(|path| export.surroundings().without_alias(path));
         Ok(paths.filter_map(|path| resolver.git.inside(&path).map(PathBuf::from)).collect())
     }
 

@@ -20,7 +20,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::stacks::model::Model;
 use crate::stacks::model::privileges::asks;
 use crate::stacks::model::storage::data::{Data, reaches};
-use crate::stacks::resolve::inputs::survey::Reached;
+use crate::stacks::resolve::inputs::file_scan::Reached;
 use crate::state::{Record, StateDir};
 use crate::sys::disk::fs::real;
 use crate::sys::disk::path::{follow_links, normal};

@@ -106,7 +106,7 @@ impl<'a> DryRun<'a> {
             it.keys.len() == 3 && (it.keys[0] == "services" || it.keys[2] == "image")
         });
         let is_other_yaml =
-            reading.survey.document(file).is_ok_and(|it| !it.is_string()) && !has_image;
+            reading.scan.document(file).is_ok_and(|it| !it.is_string()) && !has_image;
         if [Fault::Syntax, Fault::Shape, Fault::Unread].contains(&fault) && !is_other_yaml {
             make_public(&mut finding, &reading, self.copy);
             self.found.errors.push(*finding);
@@ -118,7 +118,7 @@ impl<'a> DryRun<'a> {
         let mut result = reading.resolve();
         let mut names = result.as_ref().ok().map(names_in);
         if reading.sources.scalars().any(|(_, it)| it.keys.iter().any(|key| key == "profiles")) {
-            reading.survey.scope.profiles = vec!["*".to_owned()];
+            reading.scan.scope.profiles = vec!["*".to_owned()];
             let whole = reading.resolve();
             names = whole.as_ref().ok().map(names_in);
             match (&mut result, whole) {
@@ -138,12 +138,12 @@ impl<'a> DryRun<'a> {
             .iter()
             .filter(|(file, _)| reading.sources.documents.iter().any(|(it, _)| it == file));
         let texts = texts.map(|(file, text)| (file.display().to_string(), text.clone()));
-        let own = &reading.survey.scope.files;
+        let own = &reading.scan.scope.files;
         let places =
             settings_places::find(texts, |file| own.iter().any(|it| it == Path::new(file)));
         let model = result.unwrap_or_else(|Rejection { fault, finding, mut doubt }| {
             let block = places.as_ref().and_then(|it| it.blocks.last());
-            let document = block.and_then(|(file, _)| reading.survey.document(file.as_ref()).ok());
+            let document = block.and_then(|(file, _)| reading.scan.document(file.as_ref()).ok());
             if fault == Fault::Incomplete {
                 doubt = doubt.or_else(|| self.passes_merged(files));
             }

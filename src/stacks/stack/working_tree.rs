@@ -15,8 +15,8 @@ use crate::problem::Problem;
 use crate::stacks::model::Model;
 use crate::stacks::model::privileges::all_asked_paths;
 use crate::stacks::resolve::env_file::BYTES_MAX;
+use crate::stacks::resolve::inputs::file_scan::{Authors, FileScan, NamedFiles, Reached};
 use crate::stacks::resolve::inputs::included::with_included;
-use crate::stacks::resolve::inputs::survey::{Authors, NamedFiles, Reached, Survey};
 use crate::stacks::resolve::settings_places;
 use crate::stacks::resolve::spec::{DEADLINE, scope_in_tree};
 use crate::stacks::source::open::open;
@@ -57,20 +57,19 @@ pub fn in_working_tree(
     for files in &service.stacks {
         let given = service.env_file.clone().filter(|file| file.is_file());
         let scope = scope_in_tree(service, files, &here, given);
-        let mut survey =
-            Survey { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
-        let files = survey.checked_files(authors)?;
-        let (text, _) = compose.config(&survey.scope, DEADLINE).map_err(|problem| match service
-            .decrypt_command
-            .is_empty()
-        {
-            true => problem,
-            false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+        let mut scan =
+            FileScan { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        let files = scan.checked_files(authors)?;
+        let (text, _) = compose.config(&scan.scope, DEADLINE).map_err(|problem| {
+            match service.decrypt_command.is_empty() {
+                true => problem,
+                false => problem.with_resolution(NOT_DECRYPTED.to_owned()),
+            }
         })?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
-        survey.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = with_untracked(survey.reached()?, &top, tracked.as_ref());
-        stacks.push(TreeStack { model, folder: survey.scope.directory, files, reached });
+        scan.scope.project = Some(Model::new(&model).project().to_owned());
+        let reached = with_untracked(scan.reached()?, &top, tracked.as_ref());
+        stacks.push(TreeStack { model, folder: scan.scope.directory, files, reached });
     }
     Ok(stacks)
 }
@@ -98,22 +97,22 @@ pub(crate) fn host_paths(
     for files in &service.stacks {
         let scope =
             scope_in_tree(service, files, &real(&config.repo.dir), service.env_file.clone());
-        let survey = Survey {
+        let scan = FileScan {
             compose: &compose,
             scope,
             root: tree_top(&config.repo.dir),
             temp: &temp,
             on_lead: &|_| (),
         };
-        let Ok(inputs) = survey.checked_files(Authors::Trusted) else { continue };
+        let Ok(inputs) = scan.checked_files(Authors::Trusted) else { continue };
         paths.inputs.extend(inputs);
-        if let Ok((text, _)) = compose.config(&survey.scope, DEADLINE) {
+        if let Ok((text, _)) = compose.config(&scan.scope, DEADLINE) {
             let model: Value = serde_json::from_slice(&text).unwrap_or_default();
             let model = Model::new(&model);
             paths.sources.extend(all_asked_paths(model).map(PathBuf::from));
             continue;
         }
-        for document in survey.scope.files.iter().filter_map(|file| survey.document(file).ok()) {
+        for document in scan.scope.files.iter().filter_map(|file| scan.document(file).ok()) {
             let volumes = Model::new(&document)
                 .services()
                 .filter_map(|(_, it)| it["volumes"].as_array())
@@ -123,13 +122,13 @@ pub(crate) fn host_paths(
                     .as_str()
                     .or_else(|| it.as_str()?.split_once(':').map(|(source, _)| source))
             });
-            paths.sources.extend(sources.map(|it| survey.scope.directory.join(it)));
+            paths.sources.extend(sources.map(|it| scan.scope.directory.join(it)));
         }
     }
     Ok(paths)
 }
 
-/// Adds the untracked inputs in the working tree `top` to the paths outside it, as a survey of an
+/// Adds the untracked inputs in the working tree `top` to the paths outside it, as a scan of an
 /// export does. A missing one counts only in an untracked folder.
 fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
     let NamedFiles { outside: mut reached, files } = named;
@@ -176,14 +175,14 @@ pub(crate) fn settings_in_working_tree(
                             sys::disk::trust::temp_dir(),
                             scope_in_tree(service, files, &here, None),
                         );
-                        let survey = Survey {
+                        let scan = FileScan {
                             compose: &compose,
                             scope,
                             root: here.clone(),
                             temp: &temp,
                             on_lead: &|_| (),
                         };
-                        json!({ KEY: survey.document(&here.join(file))?[KEY] })
+                        json!({ KEY: scan.document(&here.join(file))?[KEY] })
                     }
                 };
         }

@@ -19,7 +19,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::snapshot_need::{
-    SnapshotPlan, due, restarts, running_job, surveyor, without_snapshot,
+    SnapshotPlan, due, restarts, running_job, scanner, without_snapshot,
 };
 use crate::reconcile::run::snapshots::{data_record, outlook};
 use crate::reconcile::snapshots::copy::Copying;
@@ -132,7 +132,7 @@ fn prepare(
     if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
-    data_record::give_up(scope, record, &snapshot.survey.in_the_way, report)?;
+    data_record::give_up(scope, record, &snapshot.scan.in_the_way, report)?;
     let (copies, mut begun) = (entries(scope, plan, snapshot, record)?, record.clone());
     begun.data.advance(CopyStage::Fresh, CopyStage::Kept);
     begun.data.copies.extend(copies.clone());
@@ -152,7 +152,7 @@ fn entries(
     snapshot: &SnapshotPlan,
     record: &Record,
 ) -> Result<Vec<DataCopy>, Problem> {
-    let SnapshotPlan { survey, ties, circle, .. } = snapshot;
+    let SnapshotPlan { scan, ties, circle, .. } = snapshot;
     let members = plan.members(scope)?;
     let now = scope.now();
     let mut users =
@@ -162,9 +162,9 @@ fn entries(
         let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
         it.state == State::Restarting || is_unproven && it.state != State::Created
     });
-    let uncopied = surveyor(scope, plan).uncopied(&survey.parts)?;
+    let uncopied = scanner(scope, plan).uncopied(&scan.parts)?;
     let mut copies = Vec::new();
-    for part in &survey.parts {
+    for part in &scan.parts {
         let tied = ties.circle(&ties.owners(&[part.place.clone()].into()));
         let left_out = uncopied.iter().filter(|(_, users)| !users.is_disjoint(&tied.members));
         copies.push(DataCopy {

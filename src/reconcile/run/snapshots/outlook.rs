@@ -4,16 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::since_snapshot;
-use super::snapshot_need::{
-    SnapshotPlan, data, due, names, new_images, surveyor, without_snapshot,
-};
+use super::snapshot_need::{SnapshotPlan, data, due, names, new_images, scanner, without_snapshot};
 use crate::decide::needs::Keys;
 use crate::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
 use crate::decide::snapshots::{Circle, Role};
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::survey::Origin;
+use crate::reconcile::snapshots::data_scan::Origin;
 use crate::reconcile::snapshots::traffic::may_listen;
 
 /// Enters the snapshot into the plan of a preview. Returns notes on it, on data that it leaves out, and on
@@ -30,9 +28,9 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
         }
         Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
         // The row of a blocked change has its obstacle.
-        Ok(None) if plan.snapshot.surveys.borrow().values().any(Result::is_err) => {}
+        Ok(None) if plan.snapshot.scans.borrow().values().any(Result::is_err) => {}
         Ok(None) => {
-            notes.extend(surveyor(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
+            notes.extend(scanner(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
         }
     }
     notes.extend(left_out(plan));
@@ -42,8 +40,8 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
 
 /// Says what `snapshot: true` has left out in this run, and why.
 pub fn left_out(plan: &Plan) -> Option<String> {
-    let surveys = plan.snapshot.surveys.borrow();
-    let reasons = surveys.values().flatten().flat_map(|survey| survey.left_out.values());
+    let scans = plan.snapshot.scans.borrow();
+    let reasons = scans.values().flatten().flat_map(|scan| scan.left_out.values());
     let reasons = Vec::from_iter(reasons.map(String::as_str).collect::<BTreeSet<_>>());
     (!reasons.is_empty()).then(|| format!("left out of the snapshot: {}", reasons.join("; ")))
 }
@@ -86,7 +84,7 @@ fn describe(
         notes.push(format!("if the change fails, the data stays: {why}"));
         return Ok(notes);
     }
-    let mut uncopied = surveyor(scope, plan).uncopied(&snapshot.survey.parts)?;
+    let mut uncopied = scanner(scope, plan).uncopied(&snapshot.scan.parts)?;
     uncopied.retain(|_, users| !users.is_disjoint(&circle.members));
     if !uncopied.is_empty() {
         let names = Vec::from_iter(uncopied.into_keys()).join(", ");

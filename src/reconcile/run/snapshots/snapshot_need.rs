@@ -19,10 +19,10 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::snapshots::data_scan::{DataScan, DataScanner, Listed, Origin};
 use crate::reconcile::snapshots::impossible;
 use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::snapshots::outside::Outside;
-use crate::reconcile::snapshots::survey::{Listed, Origin, Survey, Surveyor};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
@@ -32,7 +32,7 @@ pub const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
 
 /// A snapshot that can be taken.
 pub struct SnapshotPlan {
-    pub survey: Survey,
+    pub scan: DataScan,
     pub ties: DataTies,
     pub circle: Circle,
     /// The compose services that the run removes, or gives another image.
@@ -45,18 +45,18 @@ pub struct SnapshotPlan {
     pub outside: BTreeMap<PathBuf, OutsideTie>,
 }
 
-pub fn surveyor<'a>(scope: RunScope<'a>, plan: &'a Plan) -> Surveyor<'a> {
+pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan) -> DataScanner<'a> {
     let RunScope { cx, service, .. } = scope;
     // What `snapshot: true` takes must not fail later, which would block the change.
     let is_final = service.snapshots_all_data() && !scope.is_preview();
     let probe = if is_final { Probe::Everywhere } else { Probe::InDoubt };
-    Surveyor { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
+    DataScanner { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
 }
 
 /// The listed data and the ties to it, found once in a run.
 pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
     let found = plan.snapshot.data.get_or_init(|| {
-        let listed = surveyor(scope, plan).listed()?;
+        let listed = scanner(scope, plan).listed()?;
         let ties = plan.members(scope)?.ties(&listed.keys().cloned().collect())?;
         Ok((listed, ties))
     });
@@ -111,8 +111,8 @@ fn acted_on(actions: &[Action]) -> Keys {
     acting.map(Action::key).collect()
 }
 
-/// Surveys the data that the `due` compose services are tied to, once in a run.
-fn survey(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<Survey, Problem> {
+/// Scans the data that the `due` compose services are tied to, once in a run.
+fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Problem> {
     let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
     let places = ties.circle(due).places;
     let mut listed = listed.clone();
@@ -132,16 +132,13 @@ fn survey(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<Survey, Proble
         }
     }
     let earlier = &plan.observation.record.data;
-    let mut surveys = plan.snapshot.surveys.borrow_mut();
-    surveys
-        .entry(places)
-        .or_insert_with(|| surveyor(scope, plan).survey(&listed, earlier, &own))
-        .clone()
+    let mut scans = plan.snapshot.scans.borrow_mut();
+    scans.entry(places).or_insert_with(|| scanner(scope, plan).scan(&listed, earlier, &own)).clone()
 }
 
 /// The part of a circle in which anything is copied. Nobody stops for the rest.
-fn copied_circle(ties: &DataTies, survey: &Survey) -> Circle {
-    let places: BTreeSet<PathBuf> = survey.parts.iter().map(|part| part.place.clone()).collect();
+fn copied_circle(ties: &DataTies, scan: &DataScan) -> Circle {
+    let places: BTreeSet<PathBuf> = scan.parts.iter().map(|part| part.place.clone()).collect();
     ties.circle(&ties.owners(&places))
 }
 
@@ -178,13 +175,10 @@ impl SnapshotPlan {
         if due.is_empty() {
             return Ok(None);
         }
-        let ((_, ties), survey) = (data(scope, plan)?, survey(scope, plan, &due)?);
-        let circle = if survey.left_out.is_empty() {
-            ties.circle(&due)
-        } else {
-            copied_circle(ties, &survey)
-        };
-        if survey.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
+        let ((_, ties), scan) = (data(scope, plan)?, scan(scope, plan, &due)?);
+        let circle =
+            if scan.left_out.is_empty() { ties.circle(&due) } else { copied_circle(ties, &scan) };
+        if scan.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
             return Ok(None);
         }
         let (stopping, mut stops) = (plan.to_stop(scope, ties, &circle.members), Vec::new());
@@ -207,7 +201,7 @@ impl SnapshotPlan {
             open = &open - &tied.places;
         }
         let (ties, held) = (ties.clone(), Keys::new());
-        let mut snapshot = SnapshotPlan { survey, ties, circle, changed, stopping, held, outside };
+        let mut snapshot = SnapshotPlan { scan, ties, circle, changed, stopping, held, outside };
         snapshot.held = snapshot.to_hold(scope, plan, actions)?;
         Ok(Some(snapshot))
     }
@@ -235,9 +229,10 @@ impl SnapshotPlan {
 
     /// Returns true if `snapshot: true` lacks something of a circle, so that none of it goes back by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
-        circle.places.iter().any(|place| {
-            self.survey.left_out.contains_key(place) || self.outside.contains_key(place)
-        })
+        circle
+            .places
+            .iter()
+            .any(|place| self.scan.left_out.contains_key(place) || self.outside.contains_key(place))
     }
 
     /// Makes the stops and starts of settled compose services actions of the plan.
@@ -260,7 +255,7 @@ impl SnapshotPlan {
     pub fn describe(&self) -> String {
         let names: Vec<&str> = self.stopping.iter().map(|it| it.name.as_str()).collect();
         let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-        format!("{}; {names} will stop for it", self.survey)
+        format!("{}; {names} will stop for it", self.scan)
     }
 }
 
@@ -290,8 +285,8 @@ pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Opti
         })
     };
     let job = find_in(ties.circle(&due))?;
-    match survey(scope, plan, &due) {
-        Ok(survey) if !survey.left_out.is_empty() => find_in(copied_circle(ties, &survey)),
+    match scan(scope, plan, &due) {
+        Ok(scan) if !scan.left_out.is_empty() => find_in(copied_circle(ties, &scan)),
         _ => Some(job),
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::survey::variables_of;
+use super::file_scan::variables_of;
 use crate::docker::compose::{Scope, TempFile, home};
 use crate::problem::Problem;
 use crate::stacks::resolve::export::surroundings::Surroundings;

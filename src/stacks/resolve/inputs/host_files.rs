@@ -19,25 +19,25 @@ use crate::text::dotenv::assignments;
 
 /// The files that a stack names for compose to read, as paths of the host.
 #[derive(Default)]
-pub(crate) struct Surveyed {
+pub(crate) struct ScannedFiles {
     /// All of them.
     pub all: BTreeSet<PathBuf>,
     /// Those that compose reads outside the export, even if they are mounted or tracked.
     pub on_host: BTreeSet<PathBuf>,
 }
 
-impl Surveyed {
-    /// Sorts the paths that the survey of an export found.
-    pub fn new<'p>(files: impl Iterator<Item = &'p PathBuf>, export: &Export) -> Surveyed {
-        let mut surveyed = Surveyed::default();
+impl ScannedFiles {
+    /// Sorts the paths that the scan of an export found.
+    pub fn new<'p>(files: impl Iterator<Item = &'p PathBuf>, export: &Export) -> ScannedFiles {
+        let mut scanned = ScannedFiles::default();
         for file in files {
             let path = export.surroundings().to_host_path(file);
             if !file.starts_with(export.root()) && !path.is_dir() {
-                surveyed.on_host.insert(path.clone());
+                scanned.on_host.insert(path.clone());
             }
-            surveyed.all.insert(normal(&path));
+            scanned.all.insert(normal(&path));
         }
-        surveyed
+        scanned
     }
 }
 
@@ -49,15 +49,16 @@ impl Resolver<'_> {
         spec: &StackSpec,
         opened: &Opened,
         named: &BTreeSet<PathBuf>,
-        surveyed: Surveyed,
+        scanned: ScannedFiles,
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
         let mounted = referenced_files::mounted(model);
         let mut paths = referenced_files::without_mounted(&opened.untracked, model);
         let dotenv = self.git.top().join(spec.folder()).join(".env");
-        let scanned = named.iter().cloned().chain([dotenv]).filter(|path| !mounted.contains(path));
+        let unmounted =
+            named.iter().cloned().chain([dotenv]).filter(|path| !mounted.contains(path));
         // Compose reads these even if they are mounted, and follows the links of the commit.
-        let inside = surveyed.all.iter().filter_map(|path| self.git.inside(path));
+        let inside = scanned.all.iter().filter_map(|path| self.git.inside(path));
         let ends = inside.filter_map(|path| export.links().inside(path).ok());
         let targets = referenced_files::ends_of_mounts(model, "target");
         let (doubtful, read): (Vec<_>, Vec<_>) = ends
@@ -67,7 +68,7 @@ impl Resolver<'_> {
         if !doubtful.is_empty() {
             export.trail().note_all();
         }
-        for path in scanned.chain(read) {
+        for path in unmounted.chain(read) {
             let relative = path.strip_prefix(self.git.top()).ok().and_then(Path::to_str);
             let is_tracked = relative.is_some_and(|path| export.entry(path).is_some());
             // The stamp of a device changes with every write to it.
@@ -76,7 +77,7 @@ impl Resolver<'_> {
                 paths.insert(path);
             }
         }
-        paths.extend(surveyed.on_host);
+        paths.extend(scanned.on_host);
         paths.into_iter().map(|path| (path.clone(), Stamp::of(&path))).collect()
     }
 
@@ -87,13 +88,13 @@ impl Resolver<'_> {
         spec: &StackSpec,
         env: &Env,
         opened: &Opened,
-        surveyed: &Surveyed,
+        scanned: &ScannedFiles,
     ) -> BTreeSet<PathBuf> {
         let project = self.git.top().join(spec.folder());
         let dotenv = text_or_empty(&export.root().join(spec.folder()).join(".env"), BYTES_MAX);
         let set = assignments(&dotenv).into_iter().chain(assignments(&env.text()));
         let variables = set.map(|assignment| (assignment.key, assignment.value)).into_map();
-        let mut paths = surveyed.all.clone();
+        let mut paths = scanned.all.clone();
         paths.extend(spec.variables_in(self.git.top()));
         for tracked in opened.tracked.iter().filter(|path| is_yaml(path)) {
             let text = text_or_empty(&export.root().join(tracked), BYTES_MAX);

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::detour::Detour;
-use super::host_files::Surveyed;
-use super::survey::{Authors, Lead, NamedFiles, Reached, Survey};
+use super::file_scan::{Authors, FileScan, Lead, NamedFiles, Reached};
+use super::host_files::ScannedFiles;
 use crate::docker::compose::Scope;
 use crate::docker::own_container::require_sight;
 use crate::problem::{Cause, Problem};
@@ -23,15 +23,15 @@ use crate::state::Resolved;
 use crate::sys::container::Access;
 use crate::sys::disk::fs::{real, text_or_empty};
 
-/// The most surveys of one stack. Each further one follows a file that the last had to supply.
-const SURVEYS_MAX: usize = 8;
+/// The most scans of one stack. Each further one follows a file that the last had to supply.
+const SCANS_MAX: usize = 8;
 
 impl Resolver<'_> {
     /// Adds to `resolved` the paths that the stack reaches outside the commit: through its files,
     /// and through links of the commit, which the working tree may not have yet.
     ///
     /// # Errors
-    /// As [`Survey::reached`].
+    /// As [`FileScan::reached`].
     pub fn with_reached(
         &self,
         resolved: Resolved,
@@ -40,13 +40,13 @@ impl Resolver<'_> {
     ) -> Result<Resolved, Problem> {
         let export = self.export()?;
         let copy = env.copy_below(self.temp())?;
-        // The survey has to read the same files as compose did.
+        // The scan has to read the same files as compose did.
         let (detour, _) =
             self.prepare_inputs(export, spec, &self.scope(export, spec, copy.as_ref())?)?;
         let model = Model::new(&resolved.model);
         let scope = Scope { project: Some(model.project().to_owned()), ..detour.scope.clone() };
         let NamedFiles { outside: mut reached, files } =
-            self.with_survey(export, scope, |survey| survey.reached())?;
+            self.with_scan(export, scope, |scan| scan.reached())?;
         let mut host_inputs = Reached::new();
         for (file, users) in files {
             let Some(path) = export.host_input(&file, &self.state_dir) else { continue };
@@ -69,11 +69,11 @@ impl Resolver<'_> {
         export: &Export,
         spec: &StackSpec,
         scope: &Scope,
-    ) -> Result<(Detour, Surveyed), Problem> {
+    ) -> Result<(Detour, ScannedFiles), Problem> {
         let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
         // All stacks share the export, and for a contained one a link of the host is a host path.
         let follows_links = self.revision.services.iter().all(|one| one.contained.is_none());
-        for _ in 0..SURVEYS_MAX {
+        for _ in 0..SCANS_MAX {
             let files = self.checked_files(export, spec, &detour.scope)?;
             let is_relinked = follows_links && needed::follow_host_links(export, &files)?;
             let bypassed = needed::bypassed(export, &files);
@@ -84,11 +84,11 @@ impl Resolver<'_> {
             }
             if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {
                 let others = files.iter().filter(|file| !scope.files.contains(file));
-                let surveyed = Surveyed::new(others, export);
+                let scanned = ScannedFiles::new(others, export);
                 // Compose would go on without an optional file that the host may well have.
-                let mut absent = surveyed.all.iter().filter(|it| !it.exists());
+                let mut absent = scanned.all.iter().filter(|it| !it.exists());
                 absent.try_for_each(|file| require_sight(file, Access::Read))?;
-                return Ok((detour, surveyed));
+                return Ok((detour, scanned));
             }
             seen = files;
         }
@@ -100,7 +100,7 @@ impl Resolver<'_> {
         ))
     }
 
-    /// As [`Survey::checked_files`].
+    /// As [`FileScan::checked_files`].
     pub(crate) fn checked_files(
         &self,
         export: &Export,
@@ -111,7 +111,7 @@ impl Resolver<'_> {
         let files = spec.files.iter().filter_map(|file| file.strip_prefix(self.git.base()).ok());
         let is_theirs = contained.any(|service| files.clone().any(|file| service.may_read(file)));
         let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
-        self.with_survey(export, scope.clone(), |survey| survey.checked_files(authors)).inspect_err(
+        self.with_scan(export, scope.clone(), |scan| scan.checked_files(authors)).inspect_err(
             |_| {
                 // The path in the message may be the value of a secret variable.
                 let dotenv = text_or_empty(&scope.directory.join(".env"), BYTES_MAX);
@@ -135,13 +135,13 @@ impl Resolver<'_> {
         Ok(())
     }
 
-    /// Runs `ask` on a survey of the export, which gets the files as the survey comes to them. A
+    /// Runs `ask` on a scan of the export, which gets the files as the scan comes to them. A
     /// problem names the paths of the working tree.
-    fn with_survey<T>(
+    fn with_scan<T>(
         &self,
         export: &Export,
         scope: Scope,
-        ask: impl FnOnce(&Survey<'_>) -> Result<T, Problem>,
+        ask: impl FnOnce(&FileScan<'_>) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
         let failure = OnceCell::new();
         let on_lead = &|lead: Lead<'_>| {
@@ -155,7 +155,7 @@ impl Resolver<'_> {
             }
         };
         let (compose, root, temp) = (self.compose, real(export.root()), self.temp());
-        let answer = ask(&Survey { compose, scope, root, temp, on_lead });
+        let answer = ask(&FileScan { compose, scope, root, temp, on_lead });
         if let Some(problem) = failure.into_inner() {
             return Err(problem);
         }

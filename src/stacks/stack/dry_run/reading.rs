@@ -14,7 +14,7 @@ use crate::problem::foreign::compose::{self as foreign, Fault};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::parse;
 use crate::stacks::resolve::export::selection::check_size;
-use crate::stacks::resolve::inputs::survey::{Authors, Survey};
+use crate::stacks::resolve::inputs::file_scan::{Authors, FileScan};
 use crate::stacks::resolve::spec::DEADLINE;
 use crate::sys::disk::path::normal;
 use crate::text::yaml::lines;
@@ -25,7 +25,7 @@ const TRIES_MAX: usize = 300;
 /// One stack, and what has been made up for it.
 pub(super) struct Reading<'a> {
     copy: &'a CloneCopy<'a>,
-    pub survey: Survey<'a>,
+    pub scan: FileScan<'a>,
     pub sources: Sources,
     pub stand_ins: StandIns,
     /// The files that are missing, and count as empty.
@@ -46,14 +46,14 @@ impl<'a> Reading<'a> {
         let stand_ins = vec![stand_in_file(copy)];
         scope.env_files = [stand_ins.clone(), scope.effective_env_files(), stand_ins].concat();
         let (root, temp) = (copy.root.clone(), copy.space());
-        let survey = Survey { compose, scope, root, temp, on_lead: &|_| () };
+        let scan = FileScan { compose, scope, root, temp, on_lead: &|_| () };
         let (sources, stand_ins, absent) = Default::default();
-        Reading { copy, survey, sources, stand_ins, absent }
+        Reading { copy, scan, sources, stand_ins, absent }
     }
 
     /// The stack's first compose file.
     pub fn main(&self) -> &Path {
-        self.survey.scope.files.first().unwrap_or(&self.survey.scope.directory)
+        self.scan.scope.files.first().unwrap_or(&self.scan.scope.directory)
     }
 
     /// The model of the stack.
@@ -72,7 +72,7 @@ impl<'a> Reading<'a> {
         let (mut error, mut doubt) = (String::new(), None);
         for _ in 0..TRIES_MAX {
             self.prepare()?;
-            let (model, output) = self.survey.compose.attempt(&self.survey.scope, DEADLINE)?;
+            let (model, output) = self.scan.compose.attempt(&self.scan.scope, DEADLINE)?;
             if self.stand_ins.add_missing(&output, &self.sources) {
                 doubt = doubt.or(model.map(|_| "it passes with blank variables".to_owned()));
                 continue;
@@ -111,9 +111,9 @@ impl<'a> Reading<'a> {
 
     /// Writes the stand-ins, and reads the files to which they lead compose.
     fn prepare(&mut self) -> Result<(), Problem> {
-        let (own, scope) = (stand_in_file(self.copy), &self.survey.scope);
+        let (own, scope) = (stand_in_file(self.copy), &self.scan.scope);
         self.copy.write(&own, &self.stand_ins.env_text()).map_err(unwritable)?;
-        let mut files = self.survey.checked_files(Authors::Trusted)?;
+        let mut files = self.scan.checked_files(Authors::Trusted)?;
         files.extend(scope.env_files.iter().filter(|it| **it != own).cloned());
         self.sources = Sources::read(&scope.files, files.into_iter());
         for (file, _) in &self.sources.texts {
@@ -134,7 +134,7 @@ impl<'a> Reading<'a> {
             return Ok(false);
         }
         self.absent.push(path.to_owned());
-        if self.copy.write(&self.survey.scope.directory.join(path), "").is_ok() {
+        if self.copy.write(&self.scan.scope.directory.join(path), "").is_ok() {
             return Ok(true);
         }
         // Nothing is written outside the copy, so its compose files get paths within it.
@@ -165,7 +165,7 @@ impl<'a> Reading<'a> {
 
     fn explain(&self, error: &str) -> Diagnostic {
         if foreign::is_remote_refused(error) {
-            return Diagnostic::of_problem(self.main(), &rejection(&self.survey.scope, error));
+            return Diagnostic::of_problem(self.main(), &rejection(&self.scan.scope, error));
         }
         let mut message =
             foreign::in_plain_words(&Vec::from_iter(error.split_whitespace()).join(" "));
@@ -173,7 +173,7 @@ impl<'a> Reading<'a> {
         let mut line = foreign::line_number(error);
         if Fault::of(error) == Fault::Syntax {
             let mut files = self.sources.documents.iter().map(|(it, _)| it.as_path());
-            let is_broken = |it: &&Path| !self.survey.document(it).is_ok_and(|it| it.is_object());
+            let is_broken = |it: &&Path| !self.scan.document(it).is_ok_and(|it| it.is_object());
             let broken = file.or_else(|| files.find(is_broken)).unwrap_or(self.main());
             let (number, what) = self.slip(broken, line.unwrap_or(1));
             message.insert_str(0, what);

@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::texts::decode;
-use super::{Authors, NamedFiles, Survey};
+use super::{Authors, FileScan, NamedFiles};
 use crate::problem::{Cause, Problem};
 use crate::sys::disk::fs::{check_regular, read_bounded};
 
@@ -31,12 +31,12 @@ const SIGNS: [&str; 12] = [
     "%TAG",
 ];
 
-impl Survey<'_> {
+impl FileScan<'_> {
     /// Lists the files that compose may open for the stack, and refuses one that it must not open.
     /// Starts compose only if the stack may name any file.
     ///
     /// # Errors
-    /// `not_a_file`; `compose_untold` if the survey is inconclusive; or renew is asked to stop.
+    /// `not_a_file`; `compose_untold` if the scan is inconclusive; or renew is asked to stop.
     pub fn checked_files(&self, authors: Authors) -> Result<BTreeSet<PathBuf>, Problem> {
         let dotenv = self.scope.directory.join(".env");
         refuse(&dotenv)?;

@@ -53,7 +53,7 @@ pub enum Origin {
 
 /// The extent of a snapshot.
 #[derive(Clone, Default)]
-pub struct Survey {
+pub struct DataScan {
     /// The data that exists.
     pub parts: Vec<Part>,
     /// The data that `snapshot: true` leaves out, by its folders, each with the reason.
@@ -62,7 +62,7 @@ pub struct Survey {
     pub in_the_way: BTreeSet<PathBuf>,
 }
 
-impl fmt::Display for Survey {
+impl fmt::Display for DataScan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let data: Vec<&str> = self.parts.iter().map(|part| part.of.as_str()).collect();
         write!(
@@ -96,8 +96,8 @@ impl Part {
     }
 }
 
-/// The service whose data is surveyed.
-pub struct Surveyor<'a> {
+/// The service whose data is scanned.
+pub struct DataScanner<'a> {
     pub cx: &'a Context<'a>,
     pub service: &'a Service,
     /// The stacks as git declares them.
@@ -106,7 +106,7 @@ pub struct Surveyor<'a> {
     pub probe: Probe,
 }
 
-impl Surveyor<'_> {
+impl DataScanner<'_> {
     /// Finds the data that `snapshot` asks for.
     ///
     /// # Errors
@@ -179,48 +179,48 @@ impl Surveyor<'_> {
         of_data.chain(of_programs.flatten()).collect()
     }
 
-    /// Surveys some `listed` data, of which the service has `earlier` copies. The run may stop its `own`
+    /// Scans some `listed` data, of which the service has `earlier` copies. The run may stop its `own`
     /// compose services.
     ///
     /// # Errors
     /// Fails with the first obstacle to data that a list names.
-    pub fn survey(
+    pub fn scan(
         &self,
         listed: &Listed,
         earlier: &DataRecord,
         own: &Keys,
-    ) -> Result<Survey, Problem> {
-        let (mut survey, mut optional) = (Survey::default(), Vec::new());
+    ) -> Result<DataScan, Problem> {
+        let (mut scan, mut optional) = (DataScan::default(), Vec::new());
         for (folder, wanted) in listed {
             match (self.measure(wanted, own), &wanted.origin) {
-                (part, Origin::Named) => survey.parts.extend(part?),
+                (part, Origin::Named) => scan.parts.extend(part?),
                 (Ok(part), _) => optional.extend(part),
-                (Err(problem), _) => survey.leave_out(folder, problem)?,
+                (Err(problem), _) => scan.leave_out(folder, problem)?,
             }
         }
-        survey.in_the_way = self.check_space(&survey.parts, earlier)?;
-        if survey.parts.len() + optional.len() > 0
+        scan.in_the_way = self.check_space(&scan.parts, earlier)?;
+        if scan.parts.len() + optional.len() > 0
             && let Err(problem) = self.obstacles().try_programs()
         {
-            if !survey.parts.is_empty() {
+            if !scan.parts.is_empty() {
                 return Err(problem);
             }
             for part in optional.drain(..) {
-                survey.leave_out(&part.place, problem.clone())?;
+                scan.leave_out(&part.place, problem.clone())?;
             }
         }
         optional.sort_by_key(|part| part.bytes);
         for part in optional {
-            let with_it = [&survey.parts[..], std::slice::from_ref(&part)].concat();
+            let with_it = [&scan.parts[..], std::slice::from_ref(&part)].concat();
             match self.check_space(&with_it, earlier) {
-                Ok(in_the_way) => (survey.parts, survey.in_the_way) = (with_it, in_the_way),
+                Ok(in_the_way) => (scan.parts, scan.in_the_way) = (with_it, in_the_way),
                 Err(problem) => {
                     let why = format!("with {}, {}", part.of, problem.message);
-                    survey.left_out.insert(part.place, why);
+                    scan.left_out.insert(part.place, why);
                 }
             }
         }
-        Ok(survey)
+        Ok(scan)
     }
 
     /// Checks and measures one volume or folder; `None` if it does not exist yet.
@@ -321,7 +321,7 @@ impl Surveyor<'_> {
     }
 }
 
-impl Survey {
+impl DataScan {
     /// Notes an obstacle to the data in a folder, and passes any other problem on.
     fn leave_out(&mut self, folder: &Path, problem: Problem) -> Result<(), Problem> {
         let why = why_impossible(&problem).map(str::to_owned).ok_or(problem)?;

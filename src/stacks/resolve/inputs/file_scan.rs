@@ -1,5 +1,5 @@
 //! Finds the files outside the commit that compose reads for a stack. A model does not mention env
-//! files, includes and templates, so the survey follows the compose files themselves. It lets
+//! files, includes and templates, so the scan follows the compose files themselves. It lets
 //! compose parse them, so that no YAML spelling is missed. Only `special` refuses a file.
 
 mod special;
@@ -43,8 +43,8 @@ const BYTES_MAX: u64 = 1 << 20;
 /// The limit on includes and templates. Only a malicious stack has more.
 const PARTS_MAX: usize = 1_000;
 
-/// A survey of the files of one stack.
-pub struct Survey<'a> {
+/// A scan of the files of one stack.
+pub struct FileScan<'a> {
     /// The compose that parses the files.
     pub compose: &'a Compose<'a>,
     /// The arguments that select the stack.
@@ -53,7 +53,7 @@ pub struct Survey<'a> {
     pub root: PathBuf,
     /// The folder for temporary files.
     pub temp: &'a Path,
-    /// Hears of each lead before the survey goes on, so that it can put files in place.
+    /// Hears of each lead before the scan goes on, so that it can put files in place.
     pub on_lead: &'a dyn Fn(Lead<'_>),
 }
 
@@ -62,11 +62,11 @@ pub struct Survey<'a> {
 pub enum Lead<'p> {
     /// To this path, which need not exist.
     To(&'p Path),
-    /// To files that the survey cannot tell.
+    /// To files that the scan cannot tell.
     Unknown,
 }
 
-/// The paths that a survey has found so far.
+/// The paths that a scan has found so far.
 #[derive(Default)]
 pub struct NamedFiles {
     /// The paths outside the commit, with links resolved.
@@ -130,7 +130,7 @@ enum Parsing {
     Failed(TempFile),
 }
 
-impl Survey<'_> {
+impl FileScan<'_> {
     /// Follows the files of the stack and returns the paths that they reach.
     ///
     /// # Errors
@@ -256,7 +256,7 @@ impl Survey<'_> {
             true => self.reach(&inner, ".env", "", found),
             false => env_files.iter().flat_map(|file| self.reach(part, file, "", found)).collect(),
         };
-        // Duplicates are dropped so that the survey of files that include each other ends.
+        // Duplicates are dropped so that the scan of files that include each other ends.
         inner.env_files.retain(|file| !part.env_files.contains(file));
         inner.env_files.extend_from_slice(&part.env_files);
         let is_alike = env_files.is_empty()
@@ -269,7 +269,7 @@ impl Survey<'_> {
     /// several, because versions of compose differ in the base of a relative path.
     fn reach(&self, part: &Part, name: &str, user: &str, found: &mut NamedFiles) -> Vec<PathBuf> {
         // Compose does not reveal the value of such a name. It counts as reaching `/`, and the
-        // survey goes on with a best guess.
+        // scan goes on with a best guess.
         let is_guess = part.has_own_variables && name.contains('$');
         let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
         let name = guess.as_deref().unwrap_or(name);

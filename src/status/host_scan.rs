@@ -31,7 +31,7 @@ use crate::sys::process::child_record::ChildRecord;
 use crate::sys::time::{marks, zone};
 
 /// The facts about a host, before they are judged.
-pub(crate) struct Survey<'c> {
+pub(crate) struct HostScan<'c> {
     pub config: &'c Config,
     /// Its lists of conditions are still empty.
     pub status: HostStatus,
@@ -51,26 +51,26 @@ pub(crate) struct Overview {
 impl HostStatus {
     /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
     pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
-        Survey::read(config, now, live).overview().status
+        HostScan::read(config, now, live).overview().status
     }
 }
 
-impl<'c> Survey<'c> {
+impl<'c> HostScan<'c> {
     /// Reads the state of the services of `config`, and adds the daemon's `live` status.
-    pub fn read(config: &'c Config, now: DateTime<Utc>, live: Option<Live>) -> Survey<'c> {
+    pub fn read(config: &'c Config, now: DateTime<Utc>, live: Option<Live>) -> HostScan<'c> {
         let booted_at = marks::booted_at(now);
         let status = HostStatus { at: now, booted_at, live, ..HostStatus::default() };
-        let mut survey = Survey { config, status, stored: Vec::new(), silence: None };
-        survey.add(Kind::TimeZone, bad_time_zone());
-        survey.add(Kind::Disk, unwritable_disks(config));
-        survey.add(Kind::Risk, risks::list(config).into_iter().map(|(_, risk)| risk.into()));
+        let mut scan = HostScan { config, status, stored: Vec::new(), silence: None };
+        scan.add(Kind::TimeZone, bad_time_zone());
+        scan.add(Kind::Disk, unwritable_disks(config));
+        scan.add(Kind::Risk, risks::list(config).into_iter().map(|(_, risk)| risk.into()));
         let state = StateDir::at(&config.state_dir);
-        if survey.readable(state.check()).is_some() {
+        if scan.readable(state.check()).is_some() {
             let open = events::open_problems(&state);
-            survey.read_host(&state, &open);
-            survey.read_services(state, &open);
+            scan.read_host(&state, &open);
+            scan.read_services(state, &open);
         }
-        survey
+        scan
     }
 
     fn read_host(&mut self, state: &StateDir, open: &[OpenProblem]) {
@@ -156,7 +156,7 @@ impl<'c> Survey<'c> {
 
     /// Judges the facts.
     pub fn overview(self) -> Overview {
-        let Survey { config, mut status, stored, silence } = self;
+        let HostScan { config, mut status, stored, silence } = self;
         let mut conditions = Conditions::of(&status, &stored, silence.as_ref());
         conditions.silence(|it| config.acknowledges_key(it.service.as_deref(), &it.reason));
         let words = |condition: &Condition| condition.words.clone();
