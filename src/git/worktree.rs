@@ -1,6 +1,5 @@
 //! The working tree: how it differs from a commit, and moving it to another without losing local work.
 
-pub(crate) mod ceding;
 pub mod checkout;
 pub mod differences;
 pub mod filtered;
@@ -18,5 +17,6 @@ pub mod stash;
 pub mod status;
 pub(crate) mod torn;
 pub(super) mod unsupported;
+pub(crate) mod untracking;
 pub mod worktree_hash;
 pub(crate) mod written;

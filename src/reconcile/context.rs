@@ -86,7 +86,7 @@ impl<'a> Context<'a> {
         let temp = if is_sync { state.temp() } else { sys::disk::trust::temp_dir() };
         let skip = config.state_dir.clone();
         let revision = Revision {
-            ceded: &choice.ceded,
+            formerly_tracked: &choice.formerly_tracked,
             commit: &choice.target,
             listing: choice.listing.clone(),
             services: &config.services,

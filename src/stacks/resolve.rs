@@ -42,16 +42,16 @@ use crate::stacks::model::privileges::all_asked_paths;
 use crate::stacks::model::providers::refuse_providers;
 use crate::stacks::model::storage::private_paths::refuse_private;
 use crate::stacks::model::{Model, parse};
-use crate::stacks::source::ceded::Ceded;
+use crate::stacks::source::formerly_tracked::FormerlyTracked;
 use crate::stacks::source::repository::Repository;
-use crate::state::repository::ceded_files;
-use crate::state::repository::ceded_files::CededFiles;
+use crate::state::repository::formerly_tracked_files;
+use crate::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
 use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::sha256::sha256;
 use crate::sys::threads::mutex::locked;
 use crate::sys::threads::overlap::overlap;
 use env_file::Env;
-use export::ceded::HostContent;
+use export::formerly_tracked::HostContent;
 use export::selection::Selection;
 use export::{Export, Opened};
 use inputs::detour::Detour;
@@ -77,7 +77,7 @@ pub struct Revision<'a> {
     /// The services whose stacks may be resolved.
     pub services: &'a [Service],
     /// The files that git leaves to the host.
-    pub ceded: &'a Ceded,
+    pub formerly_tracked: &'a FormerlyTracked,
 }
 
 /// Resolves stacks of one target commit.
@@ -88,8 +88,8 @@ pub struct Resolver<'a> {
     compose: &'a Compose<'a>,
     temp: PathBuf,
     state_dir: PathBuf,
-    /// The ceded files as they are stored, if the commit is older than the target.
-    ceded_earlier: CededFiles,
+    /// The formerly tracked files as they are stored, if the commit is older than the target.
+    untracked_earlier: FormerlyTrackedFiles,
     /// The results so far, which may be moved to another resolver of the same commit.
     pub memory: ResolverMemory,
 }
@@ -136,7 +136,7 @@ impl<'a> Resolver<'a> {
             compose,
             temp,
             state_dir,
-            ceded_earlier: CededFiles::new(),
+            untracked_earlier: FormerlyTrackedFiles::new(),
             memory,
         }
     }
@@ -152,7 +152,10 @@ impl<'a> Resolver<'a> {
             self.temp.clone(),
             self.state_dir.clone(),
         );
-        Resolver { ceded_earlier: ceded_files::load(&StateDir::at(&self.state_dir)), ..resolver }
+        Resolver {
+            untracked_earlier: formerly_tracked_files::load(&StateDir::at(&self.state_dir)),
+            ..resolver
+        }
     }
 
     /// The repository.
@@ -213,8 +216,8 @@ impl<'a> Resolver<'a> {
         let more = if self.git.follows_submodules() { " submodules" } else { "" };
         let sparse =
             git::worktree::sparse::stamp(self.git).map(|it| it.key_text()).unwrap_or_default();
-        let ceded = self.revision.ceded.key();
-        sha256(&format!("({}) {env_hash}{more}{sparse}{ceded}", parts.join(", ")))
+        let formerly_tracked = self.revision.formerly_tracked.key();
+        sha256(&format!("({}) {env_hash}{more}{sparse}{formerly_tracked}", parts.join(", ")))
     }
 
     /// Puts the folder of a stack into the export. From now on, every path of the commit that is
@@ -424,9 +427,10 @@ impl<'a> Resolver<'a> {
         let Revision { commit, listing, .. } = &self.revision;
         let listing = listing.as_ref().or(self.memory.listing.get());
         let (git, temp, state_dir) = (self.git, &self.temp, &self.state_dir);
-        let ceded = HostContent::of(git, self.revision.ceded, &self.ceded_earlier)?;
+        let formerly_tracked =
+            HostContent::of(git, self.revision.formerly_tracked, &self.untracked_earlier)?;
         let export = self.with_repair(&mut || {
-            Export::make(git, commit, listing.cloned(), ceded.clone(), temp, state_dir)
+            Export::make(git, commit, listing.cloned(), formerly_tracked.clone(), temp, state_dir)
         })?;
         Ok(self.memory.export.get_or_init(|| export))
     }

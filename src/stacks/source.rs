@@ -1,12 +1,12 @@
 //! The git side of a pass: the repository, the target commit and the working tree.
 
-pub mod ceded;
 pub(crate) mod choices;
 pub mod clean_tree;
 pub(crate) mod download;
 mod evidence;
 pub mod fetch;
 pub mod folders;
+pub mod formerly_tracked;
 pub mod open;
 mod outlines;
 pub mod path_owners;

@@ -1,9 +1,9 @@
 //! What renew remembers of the repository and its working tree.
 
-pub(crate) mod ceded_files;
 pub mod clean_tree;
 pub mod commits;
 pub(crate) mod failed_download;
+pub(crate) mod formerly_tracked_files;
 pub(crate) mod head;
 pub mod local_work;
 pub mod pushed;

@@ -92,7 +92,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "stacks/source/outlines.rs",
             "stacks/source/folders.rs",
             "stacks/source/choices.rs",
-            "stacks/source/ceded.rs",
+            "stacks/source/formerly_tracked.rs",
             "stacks/stack/settings.rs",
             "reconcile/run/images/builds/untracked.rs",
             "reconcile/run/targets/files/sealed_files.rs",

@@ -43,8 +43,8 @@ pub struct Move {
     pub(super) is_left_out: bool,
     /// True if the file cannot move: the owner of the tree may not read or replace it, or it is contested.
     pub(crate) is_denied: bool,
-    /// True if the commit has a file at whose path the host has a ceded one.
-    pub(crate) is_ceded: bool,
+    /// True if the commit has a file at whose path the host has a formerly tracked one.
+    pub(crate) is_formerly_tracked: bool,
     /// True if the file is not as git last saw it, though its content may be.
     pub(crate) is_touched: bool,
     /// True if the file is large, and larger than when git wrote it. It was not read then.
@@ -78,10 +78,10 @@ impl Move {
         self.is_denied || self.written.is_some()
     }
 
-    /// Returns true if the host's content of a ceded file is not the commit's.
+    /// Returns true if the host's content of a formerly tracked file is not the commit's.
     pub(crate) fn is_contested(&self) -> bool {
         let on_disk = self.on_disk.as_ref().map(|file| &file.oid);
-        self.is_ceded && on_disk != self.to.as_ref().map(|to| &to.oid)
+        self.is_formerly_tracked && on_disk != self.to.as_ref().map(|to| &to.oid)
     }
 
     /// Returns true if the target or the index has a link here, or a submodule, which may contain

@@ -31,7 +31,7 @@ pub(crate) fn among(
     for change in differences.iter().filter(|it| it.changes_file() && !it.path.contains('\n')) {
         let blob = change.to.as_ref().or(change.indexed.as_ref());
         if let Some(blob) = blob.filter(|blob| blob.is_file())
-            && !change.is_ceded
+            && !change.is_formerly_tracked
             && change.written.is_none()
             && let Ok(meta) = git.top.join(&change.name).symlink_metadata()
             && meta.is_file()

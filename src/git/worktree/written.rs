@@ -18,7 +18,7 @@ use std::ffi::{OsStr, OsString};
 
 use super::differences::parse_raw;
 use super::moves::{Move, Written};
-use super::{ceding, index, torn, worktree_hash};
+use super::{index, torn, untracking, worktree_hash};
 use crate::git::handle::Git;
 use crate::git::objects::attributes::Attributes;
 use crate::git::objects::{Blob, Commit, attributes};
@@ -81,7 +81,7 @@ pub(crate) fn find(
     }
     let put_by_git = history.committed(&indexed)?;
 
-    let removed = ceding::removed(git, differences);
+    let removed = untracking::removed(git, differences);
     let mut found = BTreeMap::new();
     for Move { path, to, indexed, .. } in written {
         let released = history.released.get(path).filter(|_| !put_by_git.contains(path));

@@ -87,7 +87,7 @@ impl ByHand {
             commit: &choice.target,
             listing: None,
             services: &config.services,
-            ceded: &choice.ceded,
+            formerly_tracked: &choice.formerly_tracked,
         };
         let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
         let resolver =

@@ -2,9 +2,9 @@
 //! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in. It
 //! starts empty and grows by what stacks ask for, so that its cost is not that of the repository.
 
-pub mod ceded;
 mod external;
 mod filtered;
+pub mod formerly_tracked;
 mod lay_out;
 pub mod links;
 pub mod needed;
@@ -29,8 +29,8 @@ use crate::sys::disk::open_watch::OpenWatch;
 use crate::sys::disk::path::{follow_links, is_yaml};
 use crate::sys::disk::temp::TempDir;
 use crate::sys::threads::overlap::overlap;
-use ceded::HostContent;
 use filtered::Filters;
+use formerly_tracked::HostContent;
 use links::Links;
 use selection::{file_name, is_yaml_or_env};
 use surroundings::Surroundings;
@@ -50,7 +50,7 @@ pub struct Export {
     /// The paths of the index, which are not linked in.
     tracked: Tracked,
     /// The exceptions among them.
-    ceded: BTreeMap<PathBuf, HostContent>,
+    formerly_tracked: BTreeMap<PathBuf, HostContent>,
     state_dir: PathBuf,
     /// The folders that are laid out.
     folders: RefCell<BTreeSet<PathBuf>>,
@@ -85,7 +85,7 @@ impl Export {
         git: &Git<'_>,
         target: &Commit,
         listing: Option<Arc<Listing>>,
-        ceded: BTreeMap<PathBuf, HostContent>,
+        formerly_tracked: BTreeMap<PathBuf, HostContent>,
         parent: &Path,
         state_dir: &Path,
     ) -> Result<Export, Problem> {
@@ -111,7 +111,7 @@ impl Export {
             listing,
             links,
             tracked: tracked?,
-            ceded,
+            formerly_tracked,
             state_dir: state_dir.to_path_buf(),
             folders: RefCell::default(),
             untracked: RefCell::default(),

@@ -16,7 +16,7 @@ use crate::maps::IntoMap;
 use crate::stacks::model::inside;
 use crate::stacks::model::sharing::named_parents;
 use crate::state::containers::left_running;
-use crate::state::repository::{ceded_files, written_files};
+use crate::state::repository::{formerly_tracked_files, written_files};
 use crate::state::{Record, StateDir, known_services};
 use crate::sys::disk::fs::real;
 
@@ -149,9 +149,10 @@ impl Ownership {
             }
         }
         let mut written = written_files::load(state);
-        let ceded =
-            ceded_files::load(state).into_iter().filter(|(_, it)| it.written_over.is_some());
-        written.extend(ceded.map(|(path, file)| (path, file.services)));
+        let formerly_tracked = formerly_tracked_files::load(state)
+            .into_iter()
+            .filter(|(_, it)| it.written_over.is_some());
+        written.extend(formerly_tracked.map(|(path, file)| (path, file.services)));
         writable.add_former(written, |service, path| {
             released.get(service).is_some_and(|mounted| covers(mounted, path))
         });

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::ceded::Ceded;
 use super::clean_tree;
 use super::fetch::{self, Fetched};
+use super::formerly_tracked::FormerlyTracked;
 use super::open::open;
 use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
@@ -39,7 +39,7 @@ pub struct TargetChoice {
     /// The paths of the target, if validation had to list them.
     pub listing: CheckedListing,
     /// The files that git leaves to the host.
-    pub(crate) ceded: Arc<Ceded>,
+    pub(crate) formerly_tracked: Arc<FormerlyTracked>,
     /// The commit to stay on if the working tree cannot move to the target.
     fallback: Option<Commit>,
 }
@@ -60,8 +60,8 @@ impl TargetChoice {
         if self.differences.is_none() {
             return Ok(choice);
         }
-        let ceded = Arc::new(Ceded::short_of_target(state, git, &self.target));
-        Ok(TargetChoice { ceded, ..choice })
+        let formerly_tracked = Arc::new(FormerlyTracked::short_of_target(state, git, &self.target));
+        Ok(TargetChoice { formerly_tracked, ..choice })
     }
 
     fn from_fallback(
@@ -73,7 +73,7 @@ impl TargetChoice {
         let Some(target) = fallback.cloned() else { return Err(refused) };
         let (position, fallback) = (position.clone(), fallback.cloned());
         let (differences, listing, refused) = (None, None, Some(refused));
-        let ceded = Arc::new(Ceded::stored(state));
+        let formerly_tracked = Arc::new(FormerlyTracked::stored(state));
         Ok(TargetChoice {
             position,
             target,
@@ -81,7 +81,7 @@ impl TargetChoice {
             kept: None,
             refused,
             listing,
-            ceded,
+            formerly_tracked,
             fallback,
         })
     }
@@ -255,11 +255,12 @@ pub fn choose_commit(
         Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
     };
-    let ceded = match Ceded::at(config, state, git, &wanted, fallback.as_ref(), &differences) {
-        Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
-        found => Arc::new(found?),
-    };
-    let differences = ceded.adjust(git, differences);
+    let formerly_tracked =
+        match FormerlyTracked::at(config, state, git, &wanted, fallback.as_ref(), &differences) {
+            Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
+            found => Arc::new(found?),
+        };
+    let differences = formerly_tracked.adjust(git, differences);
     let moving: Vec<&Move> = differences.iter().collect();
     if let Err(problem) = git::worktree::in_the_way::check(git, &moving, &wanted) {
         return refuse(problem);
@@ -272,7 +273,7 @@ pub fn choose_commit(
         kept: None,
         refused: None,
         listing,
-        ceded,
+        formerly_tracked,
         fallback,
     })
 }

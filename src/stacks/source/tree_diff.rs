@@ -79,7 +79,7 @@ impl TreeDiff<'_> {
             Known::Listed(listed) => self.sort(target, listed)?,
             Known::Nothing | Known::Failed => {
                 let listed = git::worktree::differences::list(self.git, target)?;
-                self.sort(target, Arc::new(self.choice.ceded.adjust(self.git, listed)))?
+                self.sort(target, Arc::new(self.choice.formerly_tracked.adjust(self.git, listed)))?
             }
         };
         self.replace(Known::Sorted(found.clone()));

@@ -1,16 +1,16 @@
 //! Moves the working tree to the target: unused paths at once, the others in the run of a service
 //! that uses them. Changes no container.
 
-mod ceding;
 mod local_work;
+mod untracking;
 
 use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::ceded::Ceded;
 use super::clean_tree;
+use super::formerly_tracked::FormerlyTracked;
 use super::path_owners::{FailedFile, Ownership, covers, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
@@ -219,10 +219,10 @@ impl<'a> Worktree<'a> {
             log::warn!("{} does not follow git: {why}", change.path);
         }
         let removed = self.diff().removed_data();
-        let cedes = !removed.is_empty() || !self.choice.ceded.leaving.is_empty();
-        if behind || !moving.is_empty() || cedes {
+        let untracks = !removed.is_empty() || !self.choice.formerly_tracked.leaving.is_empty();
+        if behind || !moving.is_empty() || untracks {
             check(self, &self.choice.target, &moving)?;
-            self.cede(lock, &removed)?;
+            self.untrack(lock, &removed)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
             self.report_saved_work(lock, saved, None);
         }
@@ -324,7 +324,7 @@ impl<'a> Worktree<'a> {
     }
 
     /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
-    /// and one that this service has failed with, is restored all the same. A ceded file stays the host's, and
+    /// and one that this service has failed with, is restored all the same. A formerly tracked file stays the host's, and
     /// so does a written one.
     ///
     /// # Errors
@@ -349,10 +349,10 @@ impl<'a> Worktree<'a> {
         let list = || git::worktree::differences::list(self.git, &target);
         // Another run may just have replaced a file.
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
-        // A later pass may have ceded more while this run was parked.
-        let ceded = Ceded::stored(self.state);
+        // A later pass may have untracked more while this run was parked.
+        let formerly_tracked = FormerlyTracked::stored(self.state);
         let Differences { moves, kept } =
-            self.diff().sort(&target, Arc::new(ceded.adjust(self.git, changes)))?;
+            self.diff().sort(&target, Arc::new(formerly_tracked.adjust(self.git, changes)))?;
         let changes = self.diff().with_consents(name, moves);
         let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
@@ -363,17 +363,18 @@ impl<'a> Worktree<'a> {
             if is_own
                 && !self.diff().is_config(change)
                 && change.changes_file()
-                && !change.is_ceded
+                && !change.is_formerly_tracked
                 && change.written.is_none()
                 && overlaps(paths, &change.path)
             {
                 moving.push(change);
             }
         }
-        let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) = moving
-            .into_iter()
-            .partition(|change| change.to.is_none() && ceded.paths.contains(&change.path));
-        self.cede_again(service, &tracked_again, check)?;
+        let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) =
+            moving.into_iter().partition(|change| {
+                change.to.is_none() && formerly_tracked.paths.contains(&change.path)
+            });
+        self.untrack_again(service, &tracked_again, check)?;
         if moving.is_empty() {
             return Ok(());
         }

@@ -27,10 +27,10 @@ impl Chooser<'_> {
         for (name, why) in &choice.unused {
             let is_lost = match why {
                 Unused::Writable => {
-                    self.before.stamps.contains_key(name) || self.is_ceded_list(name)
+                    self.before.stamps.contains_key(name) || self.is_untracked_list(name)
                 }
                 // Whoever turns these settings on means to do without the files of the host.
-                Unused::Unsigned | Unused::Contained => self.is_ceded_list(name),
+                Unused::Unsigned | Unused::Contained => self.is_untracked_list(name),
                 Unused::NotMadeWith
                 | Unused::Displaced
                 | Unused::Dormant
@@ -70,7 +70,7 @@ impl Chooser<'_> {
     }
 
     /// Returns true for an `.env` that git has left to the host while its `COMPOSE_FILE` counted.
-    fn is_ceded_list(&self, name: &str) -> bool {
+    fn is_untracked_list(&self, name: &str) -> bool {
         let Choice { in_git, unused, flaw, .. } = self.before;
         let was_tracked = !in_git.compose_file.is_empty() && !unused.contains_key(ENV);
         let was_lost = matches!(flaw, Some(Flaw::Distrusted(lost, _)) if lost == ENV);

@@ -68,10 +68,11 @@ fn lacking(stack: &Stack, service: &serde_json::Value, top: &Path) -> Vec<(PathB
     files.into_iter().filter_map(below).collect()
 }
 
-/// Returns true if git does not track a path, or is about to cede it.
+/// Returns true if git does not track a path, or is about to untrack it.
 fn is_of_host(scope: RunScope<'_>, path: &Path) -> Result<bool, Problem> {
-    let is_ceded = scope.cx.worktree.choice.ceded.leaving.contains(&*path.to_string_lossy());
-    Ok(is_ceded || !tracked::list(scope.cx.git)?.has(path))
+    let is_formerly_tracked =
+        scope.cx.worktree.choice.formerly_tracked.leaving.contains(&*path.to_string_lossy());
+    Ok(is_formerly_tracked || !tracked::list(scope.cx.git)?.has(path))
 }
 
 fn problem(former: &Path, new: &Path, cause: &Cause) -> Problem {

@@ -248,7 +248,7 @@ pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
         || image.awaits_build(declared)
 }
 
-/// The mounted paths of a compose service that have other content in git. No record has that of a ceded file.
+/// The mounted paths of a compose service that have other content in git. No record has that of a formerly tracked file.
 pub fn changed_mounts<'p>(
     scope: RunScope<'_>,
     plan: &'p Plan,
@@ -258,7 +258,7 @@ pub fn changed_mounts<'p>(
     let Some((past, declared)) = versions else { return Vec::new() };
     let changed = declared.files.iter().filter(|(path, id)| match past.files.get(*path) {
         Some(old) => old != *id,
-        None => overlaps(&scope.cx.worktree.choice.ceded.paths, path),
+        None => overlaps(&scope.cx.worktree.choice.formerly_tracked.paths, path),
     });
     changed.map(|(path, _)| path).collect()
 }

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::ceded::HostContent;
+use super::formerly_tracked::HostContent;
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
 use super::{Export, WriteError, is_folder};
 use crate::git::{EntryKind, Git, TreeEntry};
@@ -202,12 +202,12 @@ impl Export {
                 if is_internal || in_target.is_some() || place.is_symlink() {
                     continue;
                 }
-                let ceded = self.ceded.get(&path);
-                if !self.tracked.has(&path) || ceded == Some(&HostContent::InPlace) {
+                let formerly_tracked = self.formerly_tracked.get(&path);
+                if !self.tracked.has(&path) || formerly_tracked == Some(&HostContent::InPlace) {
                     Files::OWN.create_dirs(&self.root.join(&folder))?;
                     Files::OWN.link(&real, &place)?;
                     self.untracked.borrow_mut().push(real);
-                } else if let Some(HostContent::Saved(content)) = ceded {
+                } else if let Some(HostContent::Saved(content)) = formerly_tracked {
                     Files::OWN.create_dirs(&self.root.join(&folder))?;
                     Files::OWN.write(&place, content)?;
                 } else if entry.file_type()?.is_dir() {

@@ -3,7 +3,7 @@
 //! Git often has a placeholder of such a file, because docker makes a folder for a missing one. While the
 //! target has the version that was put there last, the file is no difference at all, so no later step can
 //! move it or take it for drift. If the target has yet another version, the file is contested: it is a
-//! difference that cannot move without a consent. If the target lacks it, it is ceded, and a revert
+//! difference that cannot move without a consent. If the target lacks it, it is formerly tracked, and a revert
 //! of that finds it as it was.
 //!
 //! What compose or renew reads is never data, or a container could change its own definition.
@@ -21,9 +21,9 @@ use crate::git::worktree::written::{Released, ReleasedId};
 use crate::git::{self, Blob, Commit, Move, Written};
 use crate::problem::Problem;
 use crate::stacks::model::storage::mounts::seccomp_profile;
-use crate::stacks::source::ceded::{Ceded, has_compose_name};
+use crate::stacks::source::formerly_tracked::{FormerlyTracked, has_compose_name};
 use crate::state::repository::written_files::WrittenFiles;
-use crate::state::repository::{ceded_files, written_files};
+use crate::state::repository::{formerly_tracked_files, written_files};
 use crate::state::{Resolved, ServiceRecord};
 use crate::sys::disk::lock::Lock;
 use crate::sys::disk::path::normal;
@@ -96,7 +96,7 @@ impl TreeDiff<'_> {
     /// Returns true if a file that a release has from git has become the host's.
     pub fn is_data(&self, path: &str) -> bool {
         self.written_where(|_| true).contains(path)
-            || Ceded::stored(self.state).paths.contains(path)
+            || FormerlyTracked::stored(self.state).paths.contains(path)
     }
 
     /// The conflicts in the files that a service uses, whether or not it has accepted them.
@@ -235,11 +235,13 @@ impl TreeDiff<'_> {
         written::find(self.git, commit, (&suspects, listed), &self.released(&users))
     }
 
-    /// Finds the ceded data that a commit has again, in the version that was put there.
+    /// Finds the formerly tracked data that a commit has again, in the version that was put there.
     fn returning(&self, listed: &[Move]) -> Vec<(String, (Written, Blob))> {
         let mut found = Vec::new();
         for Move { path, to, .. } in listed.iter().filter(|change| change.is_contested()) {
-            let last = ceded_files::load(self.state).remove(path).and_then(|it| it.written_over);
+            let last = formerly_tracked_files::load(self.state)
+                .remove(path)
+                .and_then(|it| it.written_over);
             let same = to.clone().filter(|to| Some(&to.oid) == last.as_ref());
             found.extend(same.map(|version| (path.clone(), (Written::Kept, version))));
         }

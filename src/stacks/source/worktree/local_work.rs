@@ -15,7 +15,7 @@ const FILES_NAMED: usize = 10;
 
 impl Worktree<'_> {
     /// Describes the local work that a sync would save when it moves the paths no service uses, and
-    /// the files that it would cede.
+    /// the files that it would untrack.
     pub fn unowned_local_work_notes(&self) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         if self.only_observes() {
@@ -24,7 +24,7 @@ impl Worktree<'_> {
         let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
         let free = free.filter(|change| change.written.is_none());
         let mut notes = self.preview_saved_work(free.collect(), None);
-        notes.extend(self.ceding_note());
+        notes.extend(self.untracking_note());
         notes
     }
 

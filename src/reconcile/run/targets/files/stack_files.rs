@@ -353,24 +353,24 @@ fn differing_paths(
     let mut defining = older.sources.clone();
     defining.retain(|path, _| older.opened.contains_key(path) || !newer.sources.contains_key(path));
     defining.extend(older.tracked.clone());
-    let ceded = &scope.cx.worktree.choice.ceded.paths;
+    let formerly_tracked = &scope.cx.worktree.choice.formerly_tracked.paths;
     let mut paths = BTreeSet::new();
     for (path, old_id) in defining {
         let differs = match newer.tracked.get(&path).or(newer.sources.get(&path)) {
             Some(new_id) => *new_id != old_id,
-            None if ceded.contains(&path) => false,
+            None if formerly_tracked.contains(&path) => false,
             None => {
                 scope.cx.git.differ_in((commit, &scope.cx.target.id), &[path.clone()].into())?
             }
         };
         paths.extend(differs.then_some(path));
     }
-    // Compose reads a new `.env` although the old files do not name it. A ceded file that git tracks again is
+    // Compose reads a new `.env` although the old files do not name it. A formerly tracked file that git tracks again is
     // one that they do name.
     let appearing = newer.tracked.keys().filter(|path| !older.tracked.contains_key(*path));
     paths.extend(
         appearing
-            .filter(|path| Path::new(path).ends_with(".env") || ceded.contains(*path))
+            .filter(|path| Path::new(path).ends_with(".env") || formerly_tracked.contains(*path))
             .cloned(),
     );
     Ok(paths)

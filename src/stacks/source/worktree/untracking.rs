@@ -1,4 +1,4 @@
-//! Cedes files to the host, also in the rollback of a commit that has tracked one again.
+//! Leaves files to the host, also in the rollback of a commit that has tracked one again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,31 +7,35 @@ use super::{MoveCheck, Worktree};
 use crate::config::Service;
 use crate::events::{self, Event};
 use crate::git::Move;
-use crate::git::worktree::ceding;
+use crate::git::worktree::untracking;
 use crate::problem::Problem;
 use crate::stacks::source::tree_diff::written::RemovedData;
 use crate::stacks::source::unmoved::Unmoved;
-use crate::state::repository::ceded_files;
-use crate::state::repository::ceded_files::{CededFile, CededFiles};
+use crate::state::repository::formerly_tracked_files;
+use crate::state::repository::formerly_tracked_files::{FormerlyTrackedFile, FormerlyTrackedFiles};
 use crate::sys::disk::lock::Lock;
 
 impl Worktree<'_> {
-    /// Takes the files that the target cedes out of the index, and the `written` ones that it removes. They are
+    /// Takes the files that the target untracks out of the index, and the `written` ones that it removes. They are
     /// listed first, so that after a kill the next pass finishes the work and does not announce it again.
-    pub(super) fn cede(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
-        let ceded = &self.choice.ceded;
-        let (stored, leaving) = (ceded_files::load(self.state), self.leaving_with(written));
-        let news = newly_ceded(&leaving, &stored);
+    pub(super) fn untrack(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
+        let formerly_tracked = &self.choice.formerly_tracked;
+        let (stored, leaving) =
+            (formerly_tracked_files::load(self.state), self.leaving_with(written));
+        let news = newly_untracked(&leaving, &stored);
         let mut files = stored.clone();
-        files.retain(|path, _| ceded.paths.contains(path) || leaving.contains(path));
+        files.retain(|path, _| formerly_tracked.paths.contains(path) || leaving.contains(path));
         for path in news.iter().chain(written.keys()) {
             let services =
                 self.ownership().others("", path).into_iter().map(str::to_owned).collect();
             let written_over = written.get(path).cloned();
-            files.insert(path.clone(), CededFile { services, saved_in: None, written_over });
+            files.insert(
+                path.clone(),
+                FormerlyTrackedFile { services, saved_in: None, written_over },
+            );
         }
         if files != stored {
-            ceded_files::save(self.state, lock, files)?;
+            formerly_tracked_files::save(self.state, lock, files)?;
         }
         if let Some(message) = &describe(&news, written) {
             // The daemon logs every event by itself.
@@ -41,23 +45,26 @@ impl Worktree<'_> {
             let event = Event::Announcement { reason: "file_kept", message };
             events::publish(self.config, self.clients.clock.now(), None, event);
         }
-        ceding::untrack(self.git, &self.choice.target, &leaving)
+        untracking::untrack(self.git, &self.choice.target, &leaving)
     }
 
-    /// The notice that a sync would give of ceded files.
-    pub(super) fn ceding_note(&self) -> Option<String> {
+    /// The notice that a sync would give of formerly tracked files.
+    pub(super) fn untracking_note(&self) -> Option<String> {
         let written = self.diff().removed_data();
         describe(
-            &newly_ceded(&self.leaving_with(&written), &ceded_files::load(self.state)),
+            &newly_untracked(
+                &self.leaving_with(&written),
+                &formerly_tracked_files::load(self.state),
+            ),
             &written,
         )
     }
 
     fn leaving_with(&self, written: &RemovedData) -> BTreeSet<String> {
-        self.choice.ceded.leaving.iter().chain(written.keys()).cloned().collect()
+        self.choice.formerly_tracked.leaving.iter().chain(written.keys()).cloned().collect()
     }
 
-    /// The files of the host for which the target has other content: ceded ones that it tracks again, and
+    /// The files of the host for which the target has other content: formerly tracked ones that it tracks again, and
     /// written ones that a service may not replace.
     pub(crate) fn contested(&self, service: &str) -> Unmoved {
         let changes = self.diff().moves_for(service);
@@ -67,14 +74,14 @@ impl Worktree<'_> {
 
     /// Gives files that git has tracked again back to the host. A rollback would delete them otherwise, since
     /// its commit lacks them. They keep their content, unless an earlier renew has replaced and saved that.
-    pub(super) fn cede_again(
+    pub(super) fn untrack_again(
         &self,
         service: &Service,
         files: &[&Move],
         check: MoveCheck,
     ) -> Result<(), Problem> {
         let Some(repository) = self.repository.filter(|_| !files.is_empty()) else { return Ok(()) };
-        let stored = ceded_files::load(self.state);
+        let stored = formerly_tracked_files::load(self.state);
         let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for Move { path, .. } in files {
             if let Some(commit) = stored.get(path).and_then(|file| file.saved_in.as_deref()) {
@@ -90,12 +97,12 @@ impl Worktree<'_> {
         let paths = files.iter().map(|change| change.path.clone()).collect();
         self.diff().forget();
         repository.with_repair(&repository.lock()?, |git| {
-            ceding::untrack(git, &self.choice.target, &paths)
+            untracking::untrack(git, &self.choice.target, &paths)
         })
     }
 }
 
-fn newly_ceded(leaving: &BTreeSet<String>, stored: &CededFiles) -> Vec<String> {
+fn newly_untracked(leaving: &BTreeSet<String>, stored: &FormerlyTrackedFiles) -> Vec<String> {
     let is_new = |path: &&String| stored.get(*path).is_none_or(|file| file.saved_in.is_some());
     leaving.iter().filter(is_new).cloned().collect()
 }

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use super::selection::is_yaml_or_env;
 use crate::git::Git;
 use crate::problem::Problem;
-use crate::stacks::source::ceded::Ceded;
-use crate::state::repository::ceded_files::CededFiles;
+use crate::stacks::source::formerly_tracked::FormerlyTracked;
+use crate::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
 
-/// The host's content of a ceded file that the index has.
+/// The host's content of a formerly tracked file that the index has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostContent {
     /// It is in the working tree: the file is about to leave the index, or would in a rollback.
@@ -19,14 +19,14 @@ pub enum HostContent {
 }
 
 impl HostContent {
-    /// Finds it for the files that the target cedes, and for the `earlier` ones that compose may read.
+    /// Finds it for the files that the target untracks, and for the `earlier` ones that compose may read.
     ///
     /// # Errors
     /// When git cannot be run.
     pub(crate) fn of(
         git: &Git<'_>,
-        ceded: &Ceded,
-        earlier: &CededFiles,
+        formerly_tracked: &FormerlyTracked,
+        earlier: &FormerlyTrackedFiles,
     ) -> Result<BTreeMap<PathBuf, HostContent>, Problem> {
         let mut contents = BTreeMap::new();
         for (path, file) in earlier.iter().filter(|(path, _)| is_yaml_or_env(path)) {
@@ -34,7 +34,9 @@ impl HostContent {
             let content = saved.transpose()?.flatten();
             contents.insert(path.into(), content.map_or(HostContent::InPlace, HostContent::Saved));
         }
-        contents.extend(ceded.leaving.iter().map(|path| (path.into(), HostContent::InPlace)));
+        contents.extend(
+            formerly_tracked.leaving.iter().map(|path| (path.into(), HostContent::InPlace)),
+        );
         Ok(contents)
     }
 }

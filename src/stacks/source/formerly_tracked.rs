@@ -1,4 +1,4 @@
-//! Decides which files git cedes to the host: those that the target has removed and ignores, as after
+//! Decides which files git leaves to the host: those that the target has removed and ignores, as after
 //! `git rm --cached .env`. Changes nothing.
 //!
 //! Such a file keeps its content, so nothing has to wait for a window or an approval. It leaves the index
@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::Config;
-use crate::git::worktree::ceding;
+use crate::git::worktree::untracking;
 use crate::git::{Commit, Git, Move};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
 use crate::state::StateDir;
-use crate::state::repository::ceded_files;
+use crate::state::repository::formerly_tracked_files;
 use crate::sys::disk::path::{is_yaml, normal};
 use crate::text::yaml::Yaml;
 
@@ -22,30 +22,33 @@ use crate::text::yaml::Yaml;
 const SECTIONS: [&str; 7] =
     ["services", "include", "networks", "volumes", "configs", "secrets", "x-renew"];
 
-/// The ceded files, as they are once the branch is at the target.
+/// The formerly tracked files, as they are once the branch is at the target.
 #[derive(Debug, Default)]
-pub struct Ceded {
+pub struct FormerlyTracked {
     /// All of their paths, also those that git tracks again.
     pub paths: BTreeSet<String>,
     /// Those that were still in the index when the pass began, or are in the commit that it stays on.
     pub leaving: BTreeSet<String>,
 }
 
-impl Ceded {
-    /// The files that earlier targets have ceded.
-    pub fn stored(state: &StateDir) -> Ceded {
-        Ceded { paths: ceded_files::load(state).into_keys().collect(), leaving: BTreeSet::new() }
+impl FormerlyTracked {
+    /// The files that earlier targets have untracked.
+    pub fn stored(state: &StateDir) -> FormerlyTracked {
+        FormerlyTracked {
+            paths: formerly_tracked_files::load(state).into_keys().collect(),
+            leaving: BTreeSet::new(),
+        }
     }
 
     /// The same for the commit before a `target` that the tree could not reach. That commit may still track
-    /// what the target has ceded by now, which then stays the host's.
-    pub fn short_of_target(state: &StateDir, git: &Git<'_>, target: &Commit) -> Ceded {
-        let Ceded { paths, .. } = Ceded::stored(state);
+    /// what the target has untracked by now, which then stays the host's.
+    pub fn short_of_target(state: &StateDir, git: &Git<'_>, target: &Commit) -> FormerlyTracked {
+        let FormerlyTracked { paths, .. } = FormerlyTracked::stored(state);
         let is_left_out = |path: &&String| matches!(git.content_at(&target.id, path), Ok(None));
-        Ceded { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
+        FormerlyTracked { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
     }
 
-    /// The stored files, with those that `target` cedes. `accepted` is the last commit that could be deployed.
+    /// The stored files, with those that `target` untracks. `accepted` is the last commit that could be deployed.
     ///
     /// # Errors
     /// When git fails.
@@ -56,20 +59,22 @@ impl Ceded {
         target: &Commit,
         accepted: Option<&Commit>,
         differences: &[Move],
-    ) -> Result<Ceded, Problem> {
-        let mut ceded = Ceded::stored(state);
+    ) -> Result<FormerlyTracked, Problem> {
+        let mut formerly_tracked = FormerlyTracked::stored(state);
         // Files that are gone are forgotten only with a commit, since a settled pass writes nothing.
         if accepted != Some(target) {
             let moving: BTreeSet<&String> = differences.iter().map(|change| &change.path).collect();
-            ceded.paths.retain(|path| moving.contains(path) || ceding::may_be_file(git, path));
+            formerly_tracked
+                .paths
+                .retain(|path| moving.contains(path) || untracking::may_be_file(git, path));
         }
-        let mut files = ceding::removed_and_ignored(git, target, differences)?;
+        let mut files = untracking::removed_and_ignored(git, target, differences)?;
         if files.is_empty() {
-            return Ok(ceded);
+            return Ok(formerly_tracked);
         }
         // After a pull by hand, the index may have a file that nobody has signed.
         if config.repo.allowed_signers.is_some() {
-            ceding::retain_committed(
+            untracking::retain_committed(
                 git,
                 &mut files,
                 &[&target.id, &accepted.unwrap_or(target).id],
@@ -80,18 +85,18 @@ impl Ceded {
             let is_compose_file = has_compose_name(config, git, Path::new(&path))
                 || is_yaml(&path) && inputs.contains(&path) && has_sections(&git.content_of(&oid)?);
             if !is_compose_file {
-                ceded.paths.insert(path.clone());
-                ceded.leaving.insert(path);
+                formerly_tracked.paths.insert(path.clone());
+                formerly_tracked.leaving.insert(path);
             }
         }
-        Ok(ceded)
+        Ok(formerly_tracked)
     }
 
-    /// Drops the `differences` that would remove a ceded file, and marks those that track one again.
+    /// Drops the `differences` that would remove a formerly tracked file, and marks those that track one again.
     pub fn adjust(&self, git: &Git<'_>, mut differences: Vec<Move>) -> Vec<Move> {
         differences.retain(|change| !self.leaving.contains(&change.path));
         for change in differences.iter_mut().filter(|change| self.paths.contains(&change.path)) {
-            ceding::mark(git, change);
+            untracking::mark(git, change);
         }
         differences
     }

@@ -1,4 +1,4 @@
-//! Git's part in ceding a file to the host. Never writes a file of the working tree.
+//! Git's part in leaving a file to the host. Never writes a file of the working tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -109,9 +109,9 @@ pub(crate) fn untrack(
     index::update(git, feed)
 }
 
-/// Notes that the path of a move was ceded. The host's file there is never replaced by other content.
+/// Notes that the path of a move was untracked. The host's file there is never replaced by other content.
 pub(crate) fn mark(git: &Git<'_>, change: &mut Move) {
-    change.is_ceded = change.indexed.is_none()
+    change.is_formerly_tracked = change.indexed.is_none()
         && change.to.as_ref().is_some_and(|to| to.mode != SUBMODULE)
         && may_be_file(git, &change.path);
     change.is_denied |= change.is_contested();

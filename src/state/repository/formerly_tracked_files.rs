@@ -1,4 +1,4 @@
-//! The files that git has ceded to the host. If the list is lost, they are untracked files like any other.
+//! The files that git has left to the host. If the list is lost, they are untracked files like any other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,12 @@ use crate::sys::disk::lock::Lock;
 
 const NAME: &str = "ceded-files.json";
 
-/// The ceded files by their path in the repository.
-pub(crate) type CededFiles = BTreeMap<String, CededFile>;
+/// The formerly tracked files by their path in the repository.
+pub(crate) type FormerlyTrackedFiles = BTreeMap<String, FormerlyTrackedFile>;
 
 /// A file that a commit has removed, and that is ignored or has been written.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CededFile {
+pub(crate) struct FormerlyTrackedFile {
     /// The services that used it then.
     #[serde(default)]
     pub services: BTreeSet<String>,
@@ -31,26 +31,30 @@ pub(crate) struct CededFile {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct List {
     format: u32,
-    #[serde(default)]
-    ceded: CededFiles,
+    #[serde(default, rename = "ceded")]
+    formerly_tracked: FormerlyTrackedFiles,
 }
 
 impl StateFile for List {
     const IS_CACHED: bool = true;
 
     fn is_needed(&self) -> bool {
-        !self.ceded.is_empty()
+        !self.formerly_tracked.is_empty()
     }
 }
 
 /// Loads the list.
-pub(crate) fn load(state: &StateDir) -> CededFiles {
-    List::load_or_default(&state.root().join(NAME)).ceded
+pub(crate) fn load(state: &StateDir) -> FormerlyTrackedFiles {
+    List::load_or_default(&state.root().join(NAME)).formerly_tracked
 }
 
 /// Stores the list.
-pub(crate) fn save(state: &StateDir, _repository: &Lock, ceded: CededFiles) -> Result<(), Problem> {
-    List { format: List::FORMAT, ceded }.save(&state.root().join(NAME))
+pub(crate) fn save(
+    state: &StateDir,
+    _repository: &Lock,
+    formerly_tracked: FormerlyTrackedFiles,
+) -> Result<(), Problem> {
+    List { format: List::FORMAT, formerly_tracked }.save(&state.root().join(NAME))
 }
 
 #[cfg(test)]
@@ -62,7 +66,7 @@ mod tests {
     fn the_first_format_is_read_and_written() {
         let golden = include_bytes!("../../../tests/golden/ceded-files-v1.json");
         let list = List::parse(golden, "golden".as_ref()).unwrap();
-        assert!(list.ceded["shop/.env"].services.contains("shop"));
+        assert!(list.formerly_tracked["shop/.env"].services.contains("shop"));
         assert_eq!(render(&list), golden);
         let golden = include_bytes!("../../../tests/golden/ceded-files-v1-written.json");
         assert_eq!(render(&List::parse(golden, "golden".as_ref()).unwrap()), golden);
