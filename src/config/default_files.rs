@@ -15,7 +15,7 @@ pub(super) const OVERRIDE: [&str; 4] = [
 pub(crate) const ENV: &str = ".env";
 
 /// The usual name of an encrypted `.env`, which compose does not find.
-pub(crate) const SEALED_ENV: &str = ".env.sops";
+pub(crate) const ENCRYPTED_ENV: &str = ".env.sops";
 
 /// Returns the files that compose reads in a folder that `has` these names; none without a main
 /// file.

@@ -151,7 +151,7 @@ fn add(
     let deployments = scan.deployments.iter().filter(|it| Some(&it.project) == project.as_ref());
     let mut env_files: Vec<&PathBuf> = deployments.flat_map(|it| &it.env_files).collect();
     env_files.retain(|file| {
-        folder_of(file) != folder || name_of(file) != ".env" && !sops::is_sealed(tree, file)
+        folder_of(file) != folder || name_of(file) != ".env" && !sops::is_encrypted(tree, file)
     });
     service.variable_files = env_files
         .extract_if(.., |file| tree.files.contains(*file))

@@ -26,19 +26,19 @@ pub fn configure<'t>(tree: &'t Tree, draft: &mut Draft) -> Vec<&'t PathBuf> {
         let mut folders = draft.services.iter().map(|service| service.folder());
         draft.selection.covers(file) || folders.any(|folder| folder.starts_with(folder_of(file)))
     };
-    let mut sealed: Vec<&PathBuf> = tree.files.iter().collect();
-    sealed.retain(|file| {
+    let mut encrypted: Vec<&PathBuf> = tree.files.iter().collect();
+    encrypted.retain(|file| {
         (named.contains(*file) || name_of(file).contains("env") && is_near(file))
-            && is_sealed(tree, file)
+            && is_encrypted(tree, file)
     });
-    let secrets = sealed_secrets(tree, draft);
+    let secrets = encrypted_secrets(tree, draft);
     if !secrets.is_empty() {
         draft.defaults.insert("decrypt_files", true.into());
     }
-    sealed.retain(|file| !secrets.contains(*file));
-    sealed.extend(secrets.iter().filter_map(|it| tree.files.get(it)));
-    if sealed.is_empty() {
-        return sealed;
+    encrypted.retain(|file| !secrets.contains(*file));
+    encrypted.extend(secrets.iter().filter_map(|it| tree.files.get(it)));
+    if encrypted.is_empty() {
+        return encrypted;
     }
     draft.defaults.insert("decrypt_command", COMMAND.as_slice().into());
     let advice = match container::is_inside() {
@@ -49,16 +49,16 @@ pub fn configure<'t>(tree: &'t Tree, draft: &mut Draft) -> Vec<&'t PathBuf> {
     };
     draft.notes.push(format!(
         "encrypted with sops: {}. decrypt_command opens them: {advice}",
-        some_of(&sealed)
+        some_of(&encrypted)
     ));
-    sealed.retain(|file| {
+    encrypted.retain(|file| {
         !named.contains(*file) && !secrets.contains(*file) && name_of(file) != ".env"
     });
-    stand_in(tree, sealed, draft)
+    stand_in(tree, encrypted, draft)
 }
 
 /// The files of sops that the stacks have under `secrets` or `configs`.
-fn sealed_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
+fn encrypted_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for file in tree.with_named_yaml(draft.files().cloned().collect()) {
         let yaml = tree.yaml(&file);
@@ -92,7 +92,7 @@ pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
 }
 
 /// Returns true for an env file that has the marks of sops.
-pub fn is_sealed(tree: &Tree, file: &Path) -> bool {
+pub fn is_encrypted(tree: &Tree, file: &Path) -> bool {
     match sops_format(&tree.text(file)) {
         Some(SopsFormat::Dotenv) => true,
         // Any other document is more likely mounted than read by compose.

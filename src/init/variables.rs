@@ -118,7 +118,7 @@ fn feeding<'t>(
             other != file
                 && other.parent() == file.parent()
                 && !theirs.is_disjoint(names)
-                && sops::is_sealed(tree, other) == sops::is_sealed(tree, file)
+                && sops::is_encrypted(tree, other) == sops::is_encrypted(tree, file)
                 && is_called(other, PRODUCTION) >= is_called(file, PRODUCTION)
         });
         if !has_rival {

@@ -4,6 +4,7 @@
 pub mod clean_copy;
 pub mod decrypt;
 pub mod encrypted;
+pub mod encrypted_mounts;
 pub mod env_command;
 pub mod env_file;
 pub mod export;
@@ -16,7 +17,6 @@ pub mod profiles;
 pub mod recipe;
 pub mod reuse;
 mod scope;
-pub mod sealed_mounts;
 pub mod secrets;
 pub mod settings_places;
 pub mod spec;

@@ -95,7 +95,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "stacks/source/formerly_tracked.rs",
             "stacks/stack/settings.rs",
             "reconcile/run/images/builds/untracked.rs",
-            "reconcile/run/targets/files/sealed_files.rs",
+            "reconcile/run/targets/files/encrypted_files.rs",
             "reconcile/takeover/later_additions.rs",
             "sys/exec.rs",
             "sys/exec/background.rs",

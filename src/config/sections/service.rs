@@ -69,7 +69,7 @@ pub struct Service {
     pub decrypt_command: Vec<String>,
     /// The name of an encrypted file that stands for the `.env` of its folder.
     pub encrypted_env: Option<String>,
-    /// True if containers get the plain text of the sealed files that they mount.
+    /// True if containers get the plain text of the encrypted files that they mount.
     pub decrypt_files: bool,
     /// Compose project; by default compose's own choice.
     pub compose_project_name: Option<String>,

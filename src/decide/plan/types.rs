@@ -257,7 +257,7 @@ pub struct ServiceMemory {
     pub mounted_otherwise: BTreeMap<String, MountSource>,
     /// The sources with data that its definition has, likewise. Empty while git has the same definition.
     pub data_mounts: BTreeMap<String, MountSource>,
-    /// The sealed files whose plain text has changed since.
+    /// The encrypted files whose plain text has changed since.
     pub rotated_files: Vec<String>,
     /// A note for the plan, set only in the run that takes the compose service over.
     pub first_seen: Option<String>,

@@ -15,7 +15,7 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::{read_bounded, real};
 use crate::sys::disk::path::is_yaml;
 
-/// Brings the compose files, env files and sealed files of the working tree into the export, so that a
+/// Brings the compose files, env files and encrypted files of the working tree into the export, so that a
 /// hotfix counts and a waiting commit does not. Scripts stay as they were committed.
 pub fn copy_local_edits(
     resolver: &Resolver<'_>,

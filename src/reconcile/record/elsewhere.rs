@@ -72,7 +72,8 @@ pub fn note_mounts(
         let differs = is_other(recorded.get(&target))
             || is_unlike
                 && (is_other(declared.mounts.declared.get(&target)) || known.contains_key(&target));
-        if differs && !opened.iter().any(|(sealed, plain)| [sealed, plain].contains(&source)) {
+        if differs && !opened.iter().any(|(encrypted, plain)| [encrypted, plain].contains(&source))
+        {
             let source = if mount.kind == "bind" { without_links(source) } else { source.clone() };
             record.mounted_otherwise.insert(target, source);
         }

@@ -45,7 +45,7 @@ use crate::stacks::stack::{Stacks, policy};
 use crate::state::{OrderStage, Record, ServiceRecord};
 use fallback::Fallback;
 use files::lacking_files::LackingFiles;
-use files::{missing_file, sealed_env, sealed_files, shared_files};
+use files::{encrypted_env, encrypted_files, missing_file, shared_files};
 use images::{mounted_images, unpulled};
 
 /// The most polls of one observation. Mounted images, a new wait and its image each need one more.
@@ -114,7 +114,7 @@ impl Target {
     pub fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
         let RunScope { cx, configured: service, .. } = scope;
         let explain =
-            |problem| sealed_env::explain(scope, missing_file::explain(scope, record, problem));
+            |problem| encrypted_env::explain(scope, missing_file::explain(scope, record, problem));
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
         stacks.fallen_back = stacks.fallen_back.map(explain);
@@ -166,7 +166,7 @@ impl Target {
         }
         respell(cx.clients, record, &target.stacks, &target.desired)?;
         shared_files::review(scope, &target.stacks, &target.desired, record, &mut target.waiting)?;
-        sealed_files::enter(scope, &target.stacks, record, &mut target.desired);
+        encrypted_files::enter(scope, &target.stacks, record, &mut target.desired);
         target.choose_fallback(scope, record, None)?;
         Ok(target)
     }
@@ -318,7 +318,7 @@ impl Target {
     /// Derives the planner's input again, because the stacks or the permission for changes are others.
     fn read_anew(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         self.read_desired(scope);
-        sealed_files::enter(scope, &self.stacks, record, &mut self.desired);
+        encrypted_files::enter(scope, &self.stacks, record, &mut self.desired);
         self.fallback = None;
         self.choose_fallback(scope, record, None).map(drop)
     }

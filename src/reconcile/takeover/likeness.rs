@@ -32,7 +32,7 @@ pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unreco
     let Some(shown) = unrecorded.shown.as_ref().filter(|_| plainly.is_empty()) else {
         return Vec::from_iter(plainly).join(", ");
     };
-    // Compose by hand mounts the sealed files themselves.
+    // Compose by hand mounts the encrypted files themselves.
     let mut definition = definition.clone();
     opened::take_from_mounts(&mut definition, unrecorded.mounts());
     let mut keys = likeness::differences(&definition, shown);

@@ -135,7 +135,7 @@ impl Origin {
                 *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }
         }
-        // Compose by hand mounts the sealed files themselves.
+        // Compose by hand mounts the encrypted files themselves.
         let by_hand = (!stack.resolved.opened.is_empty()).then(|| opened::without(&model));
         let mut hashes = Vec::new();
         for model in by_hand.iter().chain([&model]) {

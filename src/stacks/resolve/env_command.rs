@@ -119,7 +119,7 @@ impl EnvPrinter<'_> {
     pub fn variables(&self, output: Vec<u8>) -> Result<Vec<u8>, Problem> {
         let text = String::from_utf8_lossy(&output);
         let values: Vec<String> = assignments(&text).into_iter().map(|one| one.value).collect();
-        // A sealed file may hold only placeholders. A script whose lookups fail prints the same.
+        // An encrypted file may hold only placeholders. A script whose lookups fail prints the same.
         let are_placeholders =
             self.field == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
         if values.iter().all(String::is_empty) && !are_placeholders {

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use super::Resolver;
 use super::decrypt::{Use, decrypt, settings_hash};
+use super::encrypted_mounts::EncryptedMounts;
 use super::env_file::{BYTES_MAX, Env};
 use super::export::{Export, needed};
-use super::sealed_mounts::SealedMounts;
 use super::spec::StackSpec;
 use crate::clients::Clients;
 use crate::config::Service;
@@ -91,9 +91,9 @@ impl<'a> PlainFiles<'a> {
         !self.encrypted.is_empty()
     }
 
-    /// The sealed files that containers mount.
-    pub fn mounts(&self) -> SealedMounts<'a> {
-        SealedMounts { service: self.service, resolver: self.resolver, clients: self.clients }
+    /// The encrypted files that containers mount.
+    pub fn mounts(&self) -> EncryptedMounts<'a> {
+        EncryptedMounts { service: self.service, resolver: self.resolver, clients: self.clients }
     }
 
     /// Adds the inputs of the decryption to the `result` of resolving the stack.

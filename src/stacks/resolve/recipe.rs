@@ -38,7 +38,7 @@ pub(super) fn of_model(
         let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
         let mut draft = Draft { git, export, model, recipe };
         draft.add_settings(section, &service["platform"]);
-        // They are no part of the image, but the stack depends on whether they are sealed.
+        // They are no part of the image, but the stack depends on whether they are encrypted.
         for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
             in_commit(git, export, secret.path.as_ref());
         }

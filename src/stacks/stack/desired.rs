@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::builds::{Sources, asked};
+use super::encrypted_env::encrypted_env_in;
 use super::providers::{made_by, taken_by};
-use super::sealed_env::sealed_env_in;
 use super::{Stack, Stacks, policy};
 use crate::config::Service;
 use crate::decide::plan::{
@@ -108,8 +108,8 @@ fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blan
     if found.is_empty() {
         return found;
     }
-    let sealed_env = sealed_env_in(&stack.folder(top), top, service);
-    found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&sealed_env));
+    let encrypted_env = encrypted_env_in(&stack.folder(top), top, service);
+    found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&encrypted_env));
     let depends_on = stack.model().depends_on();
     for dependent in depends_on.keys() {
         let needed = reachable(dependent, &depends_on);

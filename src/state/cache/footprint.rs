@@ -51,7 +51,7 @@ pub(crate) fn all(state: &StateDir) -> impl Iterator<Item = Footprint> {
     }
     let files = Files::OWN.list(&state.root().join("cache")).unwrap_or_default().into_iter();
     let models = files.filter(|path| path.extension().is_some_and(|ending| ending == "json"));
-    models.filter_map(|path| Some(file::read_sealed::<Cached>(&path)?.footprint))
+    models.filter_map(|path| Some(file::read_checksummed::<Cached>(&path)?.footprint))
 }
 
 /// Loads the list, if it is intact and belongs to `tree`.
@@ -70,6 +70,6 @@ pub(crate) fn save_unchanged(
     _repository: &Lock,
     unchanged: &Unchanged,
 ) -> Result<(), Problem> {
-    let text = checksum::seal(serde_json::to_vec(unchanged).unwrap_or_default());
+    let text = checksum::with_checksum(serde_json::to_vec(unchanged).unwrap_or_default());
     file::write(&state.root().join(UNCHANGED), &text)
 }

@@ -36,7 +36,8 @@ struct File {
 
 /// Loads the answers that hold at `now`. A clock that stepped back ends them.
 fn load(state: &StateDir, now: DateTime<Utc>) -> BTreeMap<String, Answer> {
-    let File { mut images, .. } = file::read_sealed(&state.root().join(NAME)).unwrap_or_default();
+    let File { mut images, .. } =
+        file::read_checksummed(&state.root().join(NAME)).unwrap_or_default();
     images.retain(|_, answer| (TimeDelta::zero()..KEPT_FOR).contains(&(now - answer.asked)));
     images
 }
@@ -54,7 +55,7 @@ pub(crate) fn set(state: &StateDir, image: &str, answer: Option<Answer>, now: Da
         return;
     }
     images.extend(answer.map(|answer| (image.to_owned(), answer)));
-    let text = checksum::seal(file::render(&File { format: 1, images }));
+    let text = checksum::with_checksum(file::render(&File { format: 1, images }));
     if let Err(problem) = file::write(&state.root().join(NAME), &text) {
         log::debug!("{problem}");
     }

@@ -33,6 +33,6 @@ pub fn load(state: &StateDir, commit: &str) -> Option<CleanTree> {
 /// # Errors
 /// Fails if the file cannot be replaced.
 pub fn save(state: &StateDir, clean: &CleanTree) -> Result<(), Problem> {
-    let text = checksum::seal(serde_json::to_vec(clean).unwrap_or_default());
+    let text = checksum::with_checksum(serde_json::to_vec(clean).unwrap_or_default());
     file::write(&state.root().join(NAME), &text)
 }

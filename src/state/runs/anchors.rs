@@ -15,7 +15,7 @@ struct Anchor {
 
 /// Loads the anchor of a service, if it was stored for this schedule.
 pub fn load(state: &StateDir, service: &str, schedule: &str) -> Option<DateTime<Utc>> {
-    let stored: Anchor = file::read_sealed(&state.file_of("anchors", service))?;
+    let stored: Anchor = file::read_checksummed(&state.file_of("anchors", service))?;
     (stored.schedule == schedule).then_some(stored.anchor)
 }
 
@@ -30,7 +30,7 @@ pub fn load_or_set(
         return stored;
     }
     let fresh = Anchor { format: 1, schedule: schedule.to_owned(), anchor: now };
-    let text = checksum::seal(serde_json::to_vec_pretty(&fresh).unwrap_or_default());
+    let text = checksum::with_checksum(serde_json::to_vec_pretty(&fresh).unwrap_or_default());
     if let Err(problem) = file::write(&state.file_of("anchors", service), &text) {
         log::debug!("{}", problem.message);
     }

@@ -146,7 +146,7 @@ fn files_of(service: &str) -> impl Iterator<Item = (String, Restore)> {
 
 /// The format of a file. A missing one has the first, and a broken one is beyond all.
 fn format_of(path: &Path) -> u64 {
-    match file::read_sealed::<Value>(path) {
+    match file::read_checksummed::<Value>(path) {
         None if path.exists() => u64::MAX,
         content => content.and_then(|content| content["format"].as_u64()).unwrap_or(1),
     }

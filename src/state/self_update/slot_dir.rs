@@ -81,7 +81,7 @@ impl SlotDir {
             if self.is_damaged() {
                 file::rename(&self.file(), &self.damaged_file())?;
             }
-            file::write(&self.file(), &checksum::seal(file::render(&slots)))?;
+            file::write(&self.file(), &checksum::with_checksum(file::render(&slots)))?;
         }
         Ok(result)
     }
@@ -182,7 +182,7 @@ impl SlotDir {
     }
 
     fn is_damaged(&self) -> bool {
-        self.file().exists() && file::read_sealed::<Slots>(&self.file()).is_none()
+        self.file().exists() && file::read_checksummed::<Slots>(&self.file()).is_none()
     }
 
     fn file(&self) -> PathBuf {

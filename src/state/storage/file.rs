@@ -77,7 +77,7 @@ pub fn read_cached(path: &Path) -> Result<Option<Vec<u8>>, Problem> {
 }
 
 /// Reads a JSON file with a checksum; `None` if it is missing, unreadable or damaged.
-pub fn read_sealed<T: DeserializeOwned>(path: &Path) -> Option<T> {
+pub fn read_checksummed<T: DeserializeOwned>(path: &Path) -> Option<T> {
     let text = read_own(path).ok().filter(|text| checksum::is_intact(text))?;
     serde_json::from_slice(&text).ok()
 }

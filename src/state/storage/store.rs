@@ -98,12 +98,12 @@ impl StateDir {
                 let _ = file::rename(&path, &path.with_extension("json.corrupt"));
             }
         }
-        file::write(&path, &checksum::seal(record.with_secrets().render()))
+        file::write(&path, &checksum::with_checksum(record.with_secrets().render()))
     }
 
     /// Loads the cached model of the stack at index `stack`, if it is intact.
     pub fn cached(&self, service: &str, stack: usize) -> Option<Resolved> {
-        file::read_sealed(&self.cache_path(service, stack))
+        file::read_checksummed(&self.cache_path(service, stack))
     }
 
     /// Finds the cached model of a stack by its `spec`, at whichever index the stack had then.
@@ -123,7 +123,7 @@ impl StateDir {
         resolved: &Resolved,
     ) -> Result<(), Problem> {
         let path = self.cache_path(lock.service(), stack);
-        let text = checksum::seal(serde_json::to_vec(resolved).unwrap_or_default());
+        let text = checksum::with_checksum(serde_json::to_vec(resolved).unwrap_or_default());
         file::write(&path, &text)
     }
 }

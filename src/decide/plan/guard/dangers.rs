@@ -27,7 +27,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(blank_first_starts(stack, desired, memory, observed));
         found.extend(made_otherwise(stack, memory, observed));
         found.extend(changed_topology(stack, memory));
-        found.extend(sealed_secrets(stack));
+        found.extend(encrypted_secrets(stack));
         found.extend(not_allowed(stack));
         found.extend(exposing(stack));
     }
@@ -177,7 +177,7 @@ fn blank_first_starts(
 }
 
 /// A database would keep the ciphertext as its password, which anybody can read in git.
-fn sealed_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
+fn encrypted_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
     stack.sealed.iter().map(|SealedSecret { service, file, replaces_plain, dependents }| Danger {
         kind: if *replaces_plain { DangerKind::SealedInPlace } else { DangerKind::SealedSecret },
         project: stack.project.clone(),

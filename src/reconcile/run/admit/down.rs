@@ -109,7 +109,7 @@ fn is_on_torn_file(Plan { observation, .. }: &Plan, key: &ServiceKey) -> bool {
 }
 
 /// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`, or for
-/// a sealed secret.
+/// an encrypted secret.
 fn is_refused_its_content(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     action.reason == Reason::Refused

@@ -19,7 +19,7 @@ use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::snapshots::data_record;
-use crate::reconcile::run::targets::files::{sealed_env, sealed_files};
+use crate::reconcile::run::targets::files::{encrypted_env, encrypted_files};
 use crate::reconcile::run::targets::{Target, settings};
 use crate::reconcile::run::verify::own_url;
 use crate::reconcile::scripts::Scripts;
@@ -62,7 +62,7 @@ fn warn_of_values(scope: RunScope<'_>, target: &Target, report: &mut ServiceRepo
         if !scope.cx.config.acknowledges(Some(scope.service), &Cause::UnsetVariable) {
             let message = format!("{project}: nothing sets {}", names.join(", "));
             let problem = Problem::setup(Cause::UnsetVariable, message, SET_VARIABLES);
-            report.warn(sealed_env::explain(scope, problem));
+            report.warn(encrypted_env::explain(scope, problem));
         }
     }
     for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
@@ -145,14 +145,14 @@ pub fn finish(
 /// Adds the warnings that hold from run to run, and that the status shows too.
 pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let Plan { target, observation, .. } = plan;
-    let sealed =
-        sealed_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
+    let encrypted =
+        encrypted_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
     let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
     let misread = target.stacks.list.iter().flat_map(misreadings);
     let misread =
         misread.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
     for warning in misread
-        .chain(sealed)
+        .chain(encrypted)
         .chain(settings::warnings(scope, &target.stacks))
         .chain(own)
         .chain(target.question.warning.clone())

@@ -1,4 +1,4 @@
-//! Mounts of files that renew has decrypted. A model keeps the path of the sealed file, and has that of
+//! Mounts of files that renew has decrypted. A model keeps the path of the encrypted file, and has that of
 //! the plain text beside it. That path changes with the content, and so does the definition.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ pub fn enter(model: &mut Value, pointer: &str, opened: Option<&str>) {
     }
 }
 
-/// The paths of the plain texts in a definition, by those of the sealed files.
+/// The paths of the plain texts in a definition, by those of the encrypted files.
 pub fn of_definition(definition: &Value) -> BTreeMap<String, String> {
     let sections = ["secrets", "configs"].into_iter().filter_map(|it| definition[it].as_object());
     let volumes = definition["service"]["volumes"].as_array().into_iter().flatten();
@@ -86,7 +86,7 @@ pub fn forget(definition: &mut Value) {
     }
 }
 
-/// The sealed files whose plain text differs between two definitions.
+/// The encrypted files whose plain text differs between two definitions.
 pub fn rotated(old: &Value, new: &Value) -> Vec<String> {
     let (mut before, now) = (of_definition(old), of_definition(new));
     before.retain(|file, plain| now.get(file).is_some_and(|other| other != plain));
@@ -103,7 +103,7 @@ pub fn are_mounted(definition: &Value, mounts: &[ContainerMount]) -> bool {
 pub fn take_from_mounts(definition: &mut Value, mounts: &[ContainerMount]) {
     for (pointer, source) in mounted_instead(definition, mounts) {
         let name = source.rsplit('/').next().unwrap_or_default();
-        // Any other file is the sealed one, or the work of another tool.
+        // Any other file is the encrypted one, or the work of another tool.
         if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             enter(definition, &pointer, Some(source));
         }
@@ -154,9 +154,9 @@ pub fn substitute(model: &mut Value) {
 
 /// Returns a model as compose by hand has it.
 pub fn without(model: &Value) -> Value {
-    let mut sealed = model.clone();
-    pointers(model).iter().for_each(|pointer| enter(&mut sealed, pointer, None));
-    sealed
+    let mut encrypted = model.clone();
+    pointers(model).iter().for_each(|pointer| enter(&mut encrypted, pointer, None));
+    encrypted
 }
 
 fn pointers(model: &Value) -> BTreeSet<String> {

@@ -343,7 +343,7 @@ fn declarations(model: Model<'_>) -> Vec<Declaration> {
 }
 
 /// The files that define a stack at an older `commit`, and that the target has otherwise: what compose
-/// reads, sealed files, and the mounts that the target drops.
+/// reads, encrypted files, and the mounts that the target drops.
 fn differing_paths(
     scope: RunScope<'_>,
     commit: &str,

@@ -24,14 +24,14 @@ use crate::sys::disk::fs::{replace, text_or_empty};
 use crate::sys::disk::temp::TempDir;
 use crate::sys::sha256::sha256;
 
-/// The sealed files of one resolved stack.
-pub struct SealedMounts<'a> {
+/// The encrypted files of one resolved stack.
+pub struct EncryptedMounts<'a> {
     pub service: &'a Service,
     pub resolver: &'a Resolver<'a>,
     pub clients: &'a Clients<'a>,
 }
 
-impl SealedMounts<'_> {
+impl EncryptedMounts<'_> {
     /// Enters them into a stack. Those that it has `decrypted` for compose are plain in the export.
     pub fn enter(&self, resolved: &mut Resolved) -> Result<(), Problem> {
         // Only renew may name such a place.
@@ -73,7 +73,7 @@ impl SealedMounts<'_> {
         Ok(())
     }
 
-    /// Lists each use of a sealed file, with its compose service and its path in the commit.
+    /// Lists each use of an encrypted file, with its compose service and its path in the commit.
     fn find(&self, resolved: &Resolved) -> Result<Vec<(String, String, FileUse)>, Problem> {
         let (git, export, model) =
             (self.resolver.git, self.resolver.export()?, Model::new(&resolved.model));
@@ -90,23 +90,23 @@ impl SealedMounts<'_> {
         }
         export
             .provide(git, &Vec::from_iter(found.iter().map(|(_, file, _)| git.top().join(file))))?;
-        let mut sealed = Vec::new();
+        let mut encrypted = Vec::new();
         for (name, file, usage) in found {
-            if resolved.decrypted.contains(&file) || self.is_sealed(&file)? {
-                sealed.push((name, file, usage));
+            if resolved.decrypted.contains(&file) || self.is_encrypted(&file)? {
+                encrypted.push((name, file, usage));
             }
         }
-        Ok(sealed)
+        Ok(encrypted)
     }
 
     /// Returns true for a file of sops. Fails for one that is to be opened, and too large for the export.
-    fn is_sealed(&self, file: &str) -> Result<bool, Problem> {
+    fn is_encrypted(&self, file: &str) -> Result<bool, Problem> {
         let export = self.resolver.export()?;
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
             return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
         };
-        let is_sealed = has_mac(&ending::read(self.resolver.git, large)?);
-        if is_sealed && self.service.decrypt_files {
+        let is_encrypted = has_mac(&ending::read(self.resolver.git, large)?);
+        if is_encrypted && self.service.decrypt_files {
             return Err(Problem::setup(
                 Cause::EncryptedValue,
                 format!(
@@ -115,7 +115,7 @@ impl SealedMounts<'_> {
                 "split the file, or keep its plain text outside git",
             ));
         }
-        Ok(is_sealed)
+        Ok(is_encrypted)
     }
 
     fn plain(&self, file: &str) -> Result<Vec<u8>, Problem> {
@@ -136,7 +136,7 @@ impl SealedMounts<'_> {
         if entry.is_some_and(|entry| entry.kind == EntryKind::Program) { 0o755 } else { 0o644 }
     }
 
-    /// Gives the file the owner and the mode that the sealed one has in the working tree, or will get.
+    /// Gives the file the owner and the mode that the encrypted one has in the working tree, or will get.
     fn write(&self, file: &str, place: &Path, plain: &[u8]) -> io::Result<()> {
         let (top, state) = (self.resolver.git.top(), StateDir::at(&self.resolver.state_dir));
         let (mut mode, mut owner) = (self.mode_in_git(file), top.metadata()?);

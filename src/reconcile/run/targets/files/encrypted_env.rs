@@ -2,7 +2,7 @@
 
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::sealed_env::sealed_env_in;
+use crate::stacks::stack::encrypted_env::encrypted_env_in;
 
 /// Adds the file to the message of a problem that variables may cause.
 pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
@@ -11,7 +11,7 @@ pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
     }
     let dir = &scope.cx.config.repo.dir;
     let mut folders = scope.service.stacks.iter().filter_map(|it| it.first()?.parent());
-    if let Some(hint) = folders.find_map(|it| sealed_env_in(&dir.join(it), dir, scope.service)) {
+    if let Some(hint) = folders.find_map(|it| encrypted_env_in(&dir.join(it), dir, scope.service)) {
         problem.message.push_str(&format!("; {hint}"));
     }
     problem

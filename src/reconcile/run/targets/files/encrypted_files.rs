@@ -1,4 +1,4 @@
-//! Tells the sealed secrets that are new to a compose service from the ciphertext that it has already.
+//! Tells the encrypted secrets that are new to a compose service from the ciphertext that it has already.
 //! Changes nothing.
 
 use std::path::Path;
@@ -32,7 +32,7 @@ pub(in crate::reconcile::run::targets) fn enter(
                     .filter(|past| past.elsewhere.is_none())
                     .and_then(|past| past.files.get(file));
                 if had.is_some_and(|id| {
-                    Some(id) == stack.resolved.sources.get(file) || is_sealed(scope, id)
+                    Some(id) == stack.resolved.sources.get(file) || is_encrypted(scope, id)
                 }) {
                     continue;
                 }
@@ -54,7 +54,7 @@ pub(in crate::reconcile::run::targets) fn enter(
     }
 }
 
-fn is_sealed(scope: RunScope<'_>, object: &str) -> bool {
+fn is_encrypted(scope: RunScope<'_>, object: &str) -> bool {
     let content = scope.cx.git.content_of(object.trim_end_matches(PROGRAM));
     content.is_ok_and(|content| sops_ending(&String::from_utf8_lossy(&content)).is_some())
 }
