@@ -1,6 +1,6 @@
 //! The words in which renew says whether a compose service matches git, and whether it works.
 
-use super::in_force::Why;
+use super::effective_version::Why;
 use super::named::named_enum;
 use super::way_on::WayOn;
 

@@ -4,10 +4,10 @@
 pub(crate) mod answers;
 pub(crate) mod closure;
 pub mod duration;
+pub(crate) mod effective_version;
 pub(crate) mod failure;
 pub mod gate;
 pub mod handover;
-pub(crate) mod in_force;
 pub(crate) mod named;
 pub(crate) mod needs;
 pub mod outcome;

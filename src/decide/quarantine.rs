@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::in_force::{Waiter, Why};
+use super::effective_version::{Waiter, Why};
 use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey, Wait};
 use crate::maps::IntoMap;
 

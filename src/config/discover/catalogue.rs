@@ -82,7 +82,7 @@ pub(crate) struct Moved {
     pub folder: String,
     /// The name of the compose file there.
     pub file: String,
-    /// True if data was tied to that folder or to its project, or a hold or a quarantine was in force. The
+    /// True if data was tied to that folder or to its project, or a hold or a quarantine was in effect. The
     /// service then goes on under the new name, and the data guard judges the change.
     pub had_data: bool,
     /// The compose file that the record names, if the stack moved on before it ran in `folder`.

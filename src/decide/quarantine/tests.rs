@@ -7,7 +7,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::{
     AllFailed, Difference, Failures, QuarantinedTarget, Released, Rollback, ServiceTarget, waits,
 };
-use crate::decide::in_force::Waiter;
+use crate::decide::effective_version::Waiter;
 use crate::decide::plan::{
     Desired, DesiredService, DesiredStack, EnvRestart, ImageFact, Lifetime, Mounts, Policy,
     Registry, ServiceKey, Wait,

@@ -1,4 +1,4 @@
-//! Keeps the local tag of a pulled image on the image in force, since `docker compose up -d` by hand
+//! Keeps the local tag of a pulled image on the effective image, since `docker compose up -d` by hand
 //! starts whatever has that tag.
 //!
 //! When `db:latest` has moved in its registry, the new image is pulled under a private name, and the
@@ -127,13 +127,13 @@ fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
     })
 }
 
-/// Gives a tag back to the image `in_force`. The newer image waits under its private name again.
+/// Gives a tag back to the image `effective`. The newer image waits under its private name again.
 pub fn move_back(
     cx: &Context<'_>,
     lock: &ServiceLock,
     record: &mut Record,
     reference: &str,
-    in_force: &str,
+    effective: &str,
 ) -> Result<(), Problem> {
     if let Some(tagged) = local_id(cx.clients, reference)? {
         // After `renew rollback`, a still newer image may be waiting already.
@@ -144,11 +144,11 @@ pub fn move_back(
             Some(_) | None => tagged.0,
         };
         tag(cx.clients, &id, &waiting_name(reference))?;
-        let pulled = PulledTag { id, left_on: in_force.to_owned(), is_moved: true };
+        let pulled = PulledTag { id, left_on: effective.to_owned(), is_moved: true };
         record.images.pulled_tags.insert(reference.to_owned(), pulled);
         cx.state.store(lock, record)?;
     }
-    tag(cx.clients, in_force, reference)
+    tag(cx.clients, effective, reference)
 }
 
 /// Brings the pulled tags up to date after a run. An image loses

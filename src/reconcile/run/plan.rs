@@ -11,7 +11,7 @@ use super::scope::RunScope;
 use super::targets::files::stack_files::KeptFiles;
 use super::targets::{Target, predecessors};
 use crate::config::Mode;
-use crate::decide::in_force::{Decision, Facts, Waiter, Why, decide};
+use crate::decide::effective_version::{Decision, Facts, Waiter, Why, decide};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
@@ -180,9 +180,9 @@ impl Plan {
         Ok(std::mem::replace(&mut self.actions, actions))
     }
 
-    /// Says which versions are in force if these actions are `remaining`, and these compose services are
+    /// Says which versions are in effect if these actions are `remaining`, and these compose services are
     /// `outdated`.
-    pub fn in_force(&self, remaining: &[Action], outdated: &Keys) -> Decision {
+    pub fn effective_versions(&self, remaining: &[Action], outdated: &Keys) -> Decision {
         let waits = &self.target.in_effect;
         decide(&Facts { waits, observed: &self.observation.observed, remaining, outdated })
     }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 use super::scope::RunScope;
 use crate::config::Service;
-use crate::decide::in_force::{Decision, InForce, WaitList, Waiter, Why};
+use crate::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use crate::decide::needs::{DECLARED, Graph};
 use crate::decide::plan::{Action, Changes, Desired, Observed, ServiceKey, Waits, plan, ties};
 use crate::decide::quarantine::Released;
@@ -67,7 +67,7 @@ pub struct Target {
     pub waiting: WaitList,
     /// The waits of the latest observation, with those of the record.
     pub in_effect: WaitList,
-    /// The versions that these have in force.
+    /// The versions that these have in effect.
     pub decision: Decision,
     /// The releases beside the quarantine, as of the first observation. A rollback that ends during a
     /// run must not begin the next try in it.
@@ -323,7 +323,7 @@ impl Target {
         self.choose_fallback(scope, record, None).map(drop)
     }
 
-    /// Decides which versions are in force, and makes the fallback fit. Returns true if there is a new one.
+    /// Decides which versions are in effect, and makes the fallback fit. Returns true if there is a new one.
     fn choose_fallback(
         &mut self,
         scope: RunScope<'_>,
@@ -381,7 +381,7 @@ impl Target {
 
     /// Returns true if a compose service is rolled back to the current release, or kept there.
     pub fn restores(&self, key: &ServiceKey) -> bool {
-        matches!(self.decision.of(key), InForce::GoesBack(_))
+        matches!(self.decision.of(key), EffectiveVersion::GoesBack(_))
     }
 
     /// The files that may move to the target.

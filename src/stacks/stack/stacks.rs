@@ -12,7 +12,7 @@ use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::clients::Clients;
 use crate::config::Service;
-use crate::decide::in_force::Unusable;
+use crate::decide::effective_version::Unusable;
 use crate::decide::needs::Graph;
 use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
 use crate::decide::waves::Dependencies;

@@ -99,14 +99,14 @@ fn outside_a_window_a_repair_goes_on_and_a_change_waits() {
         let mut w = world();
         change(&mut w);
         joined(&mut w, state);
-        let mut in_force = w.desired.clone();
-        in_force.stacks[0].services.get_mut("s").unwrap().definition = "d".into();
-        let healed = plan(&at_rest(&in_force), &w.memory, &w.observed);
+        let mut effective = w.desired.clone();
+        effective.stacks[0].services.get_mut("s").unwrap().definition = "d".into();
+        let healed = plan(&at_rest(&effective), &w.memory, &w.observed);
         let actions = plan(&w.desired, &w.memory, &w.observed);
         let told = |a: &Action| format!("{} {}", a.step.name(), a.reason.name());
         let put_off = put_off(
             actions,
-            &HealingPlan { actions: &healed, current: &in_force },
+            &HealingPlan { actions: &healed, current: &effective },
             &w.desired,
             &w.memory,
             &w.observed,

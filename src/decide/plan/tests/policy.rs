@@ -231,21 +231,21 @@ fn shown(actions: &[Action]) -> String {
 fn outside(change: impl FnOnce(&mut World)) -> Vec<Action> {
     let mut world = world();
     change(&mut world);
-    let mut in_force = world.desired.clone();
+    let mut effective = world.desired.clone();
     let past = world.memory.projects.get("p").and_then(|past| past.services.get("s"));
     if let Some(past) = past {
-        let service = in_force.stacks[0].services.get_mut("s").unwrap();
+        let service = effective.stacks[0].services.get_mut("s").unwrap();
         service.definition.clone_from(&past.definition);
         service.replicas = past.replicas;
         service.image = "i".into();
     }
     let (memory, observed) = (&world.memory, &world.observed);
-    let healed = plan(&at_rest(&in_force), memory, observed);
+    let healed = plan(&at_rest(&effective), memory, observed);
     let actions = plan(&world.desired, memory, observed);
     let noon = Waits { all: Some(Wait::Deferred("noon".into())), ..Waits::default() };
     put_off(
         actions,
-        &HealingPlan { actions: &healed, current: &in_force },
+        &HealingPlan { actions: &healed, current: &effective },
         &world.desired,
         memory,
         observed,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::handover::{PredictRun, waiting_givers};
 use super::preflight::denied_privileges;
 use super::{missing_images, networks};
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
 use crate::problem::Problem;
 use crate::reconcile::preflight::vetoes::{Extent, Source};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::LeaseUrl;
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
 use crate::lease::{Slot, SlotOutlook, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};

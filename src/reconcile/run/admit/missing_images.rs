@@ -1,7 +1,7 @@
 //! Keeps half of a release from being deployed while one of its images cannot be pulled. It only changes
 //! the plan.
 
-use crate::decide::in_force::{InForce, Why};
+use crate::decide::effective_version::{EffectiveVersion, Why};
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
@@ -38,7 +38,8 @@ pub fn hold_tied(
 pub fn blocked(plan: &Plan, actions: &[Action]) -> Blocked {
     let mut blocked = Blocked::new();
     for key in actions.iter().filter(|action| action.step != Step::Nothing).map(Action::key) {
-        if let InForce::Blocked(why @ Why::MissingImage(_)) = plan.target.decision.of(&key) {
+        if let EffectiveVersion::Blocked(why @ Why::MissingImage(_)) = plan.target.decision.of(&key)
+        {
             let message = format!("{} waits until {why}", key.service);
             blocked.insert(
                 key,

@@ -53,7 +53,7 @@ pub fn veto_refused(
         let mut going_ahead = blocked::expected(scope, plan, tried)?;
         going_ahead.extend_from_slice(tried);
         going_ahead.retain(|action| plan.target.follows_git(&action.key()));
-        let decision = plan.in_force(&plan.remaining(&going_ahead), &Keys::new());
+        let decision = plan.effective_versions(&plan.remaining(&going_ahead), &Keys::new());
         plan.stack_files =
             KeptFiles::choose(scope, &plan.target, &plan.observation.record, &decision)?;
     }

@@ -2,7 +2,7 @@
 
 use super::todo::Todo;
 use super::{Applying, Part, revival};
-use crate::decide::in_force::Waiter;
+use crate::decide::effective_version::Waiter;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks;

@@ -9,7 +9,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
-/// Puts each tag on the image that is in force once the `actions` are taken.
+/// Puts each tag on the image that is in effect once the `actions` are taken.
 pub fn move_for(
     scope: RunScope<'_>,
     plan: &mut Plan,

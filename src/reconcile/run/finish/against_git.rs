@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::pending::{changed_mounts, has_new_image};
 use crate::decide::answers::WaitsFor;
-use crate::decide::in_force::{Decision, Why};
+use crate::decide::effective_version::{Decision, Why};
 use crate::decide::outcome::Gate;
 use crate::decide::plan::{
     Action, Builder, Definition, Gist, Heal, Reason, ServiceKey, Step, mark_unbuilt, withholds,
@@ -282,7 +282,7 @@ impl Ending<'_> {
             || self.is_redeclared(&key)
     }
 
-    /// What keeps git's version of a compose service from being in force.
+    /// What keeps git's version of a compose service from being in effect.
     fn obstacle_to(&self, action: &Action) -> Option<Position> {
         let key = action.key();
         let failure = self.decision.failures().find(|(failed, _)| **failed == key);

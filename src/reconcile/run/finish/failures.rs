@@ -38,9 +38,9 @@ pub fn find(
             is_partial = true;
         }
         if entry.with.is_none() {
-            let is_in_force = plan.target.decision.failures().any(|(failed, _)| *failed == key);
+            let is_effective = plan.target.decision.failures().any(|(failed, _)| *failed == key);
             let mut finding = of_quarantine(key, entry);
-            if is_new || is_in_force {
+            if is_new || is_effective {
                 finding.role = Role::Beside;
             }
             in_quarantine.push(finding);

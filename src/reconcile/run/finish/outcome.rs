@@ -1,7 +1,7 @@
 //! The error and the result of a run that was not rolled back.
 
 use super::{conduct, pending, release};
-use crate::decide::in_force::Decision;
+use crate::decide::effective_version::Decision;
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -31,7 +31,7 @@ pub fn record(
     let failure = explain_withheld(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
-    let decision = pending::in_force(scope, plan, applied);
+    let decision = pending::effective_versions(scope, plan, applied);
     report.still_deferred.clone_from(&decision.deferred);
     for action in &plan.actions {
         if action.step == Step::Nothing && action.reason != Reason::Held {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::decide::in_force::Decision;
+use crate::decide::effective_version::Decision;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Registry, ServiceKey};
 use crate::problem::{Cause, Problem};
@@ -23,8 +23,8 @@ use crate::state::record::pending::{
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
 
-/// Says which versions are in force after the actions of a run.
-pub fn in_force(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Decision {
+/// Says which versions are in effect after the actions of a run.
+pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Decision {
     let Plan { target, observation, .. } = plan;
     let mut made = applied.tried.clone();
     made.retain(|done| {
@@ -48,7 +48,7 @@ pub fn in_force(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Decision
             outdated.insert(key);
         }
     }
-    plan.in_force(&remaining, &outdated)
+    plan.effective_versions(&remaining, &outdated)
 }
 
 /// Finds what is pending after a run that has left the `new` record.

@@ -1,7 +1,7 @@
 //! Brings the quarantine up to date with what a run has learned: from the changes that went ahead beside a
 //! failed image, and from an old version that did no better.
 
-use crate::decide::in_force::Decision;
+use crate::decide::effective_version::Decision;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::decide::timing::backoff::CHANGE;

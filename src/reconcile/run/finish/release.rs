@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::TimeDelta;
 
 use super::{against_git, orphans, pending, quarantine, shared_tags};
-use crate::decide::in_force::Decision;
+use crate::decide::effective_version::Decision;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::in_force::{Decision, Why};
+use crate::decide::effective_version::{Decision, Why};
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::maps::IntoMap;
 use crate::problem::Problem;

@@ -8,7 +8,7 @@ mod untracked;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::images::UnavailableImages;

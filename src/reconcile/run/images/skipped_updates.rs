@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Local, Utc};
 
 use crate::config::value::duration;
-use crate::decide::in_force::{InForce, Why};
+use crate::decide::effective_version::{EffectiveVersion, Why};
 use crate::decide::plan::{Action, Gist, KeptUntil, Reason, Registry, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -136,8 +136,9 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
             (action.reason, action.gist) =
                 (Reason::Blocked, Gist::Obstacle(problem.cause.to_string()));
             action.detail = format!("{}: {}", problem.cause, problem.message);
-        } else if let InForce::KeepsImage(why @ (Why::MissingImage(_) | Why::StartOutage(_))) =
-            plan.target.decision.of(&action.key())
+        } else if let EffectiveVersion::KeepsImage(
+            why @ (Why::MissingImage(_) | Why::StartOutage(_)),
+        ) = plan.target.decision.of(&action.key())
         {
             action.reason = Reason::Deferred;
             action.detail = format!("its new image waits until {why}");

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use chrono::TimeDelta;
 
 use super::since_snapshot::in_demand;
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::decide::snapshots::writers::OutsideTie;

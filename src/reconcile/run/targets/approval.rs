@@ -5,7 +5,7 @@ mod in_git;
 use super::versions::{Change, Versions};
 use super::{listed_ids, predecessors, tied};
 use crate::config::value::choice::Approval;
-use crate::decide::in_force::{Decision, WaitList, Why};
+use crate::decide::effective_version::{Decision, WaitList, Why};
 use crate::decide::plan::{Action, Step};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;

@@ -1,9 +1,9 @@
-//! Keeps a compose service that git removes, while a release that stays in force needs it. Changes nothing.
+//! Keeps a compose service that git removes, while a release that stays in effect needs it. Changes nothing.
 
 use std::collections::BTreeMap;
 
 use super::difference::redeclared;
-use crate::decide::in_force::{Decision, Why};
+use crate::decide::effective_version::{Decision, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
 use crate::reconcile::observe::Observation;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::images::{start_outage, unpulled};
 use super::versions::Versions;
 use super::{Target, needed, predecessors, tied, waits};
-use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
+use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
 use crate::problem::Problem;

@@ -1,4 +1,4 @@
-//! Collects the facts from which `decide::in_force::ties` finds what waits together. Changes nothing.
+//! Collects the facts from which `decide::effective_version::ties` finds what waits together. Changes nothing.
 
 use chrono::{DateTime, Utc};
 
@@ -6,8 +6,8 @@ use super::difference;
 use super::images::unpulled::keep_released;
 use super::versions::{Change, Versions};
 use crate::config::value::choice::Approval;
-use crate::decide::in_force::ties::TiedChanges;
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::ties::TiedChanges;
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, Registry, ServiceKey};
 use crate::decide::quarantine::Difference;

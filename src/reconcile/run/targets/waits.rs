@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::difference;
-use crate::decide::in_force::{Decision, WaitList, Waiter, Why};
+use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
 use crate::decide::quarantine::{self, Difference, Failures, Released, Rollback, ServiceTarget};
 use crate::decide::way_on::WayOn;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::in_force::{SharedFile, WaitList, Waiter, Why};
+use crate::decide::effective_version::{SharedFile, WaitList, Waiter, Why};
 use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::shared_files::is_same;
-use crate::decide::in_force::Decision;
+use crate::decide::effective_version::Decision;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Changes, ServiceKey};
 use crate::key_text::KeyText;

@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::in_force::{Waiter, Why};
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{DesiredService, Registry, ServiceKey};
 use crate::docker::engine::has_start_event;
 use crate::problem::Problem;

@@ -1,4 +1,4 @@
-//! Decides where the local tags of a service belong: on the image in force. Changes nothing.
+//! Decides where the local tags of a service belong: on the effective image. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ pub fn moves(
         if let Some(id) = image.local_id.clone().filter(|_| image.is_untagged)
             && !staying.contains_key(reference)
             && (actions.iter().any(|action| creates_from(action, reference, image))
-                || is_in_force(target, observation, reference, image))
+                || is_effective(target, observation, reference, image))
         {
             let kind =
                 if is_built(target, reference) { MoveKind::Built } else { MoveKind::Forward };
@@ -126,7 +126,7 @@ fn creates_from(action: &Action, reference: &str, image: &ImageFact) -> bool {
 }
 
 /// Returns true if no compose service of a reference has another `image`, so that its tag changes nothing.
-fn is_in_force(
+fn is_effective(
     target: &Target,
     observation: &Observation,
     reference: &str,

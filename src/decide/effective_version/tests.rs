@@ -119,13 +119,13 @@ fn decision_on(facts: &[&Fact], outdated: &str) -> Decision {
     })
 }
 
-fn effect_of(in_force: &InForce) -> Effect {
-    match in_force {
-        InForce::GoesBack(_) => Effect::GoesBack,
-        InForce::Stays(_) => Effect::Stays,
-        InForce::Blocked(_) => Effect::Blocked,
-        InForce::KeepsImage(_) => Effect::KeepsImage,
-        InForce::Follows => Effect::Follows,
+fn effect_of(effective: &EffectiveVersion) -> Effect {
+    match effective {
+        EffectiveVersion::GoesBack(_) => Effect::GoesBack,
+        EffectiveVersion::Stays(_) => Effect::Stays,
+        EffectiveVersion::Blocked(_) => Effect::Blocked,
+        EffectiveVersion::KeepsImage(_) => Effect::KeepsImage,
+        EffectiveVersion::Follows => Effect::Follows,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Says for each compose service which version is in force, and why.
+//! Says for each compose service which version is in effect, and why.
 //!
 //! Many things keep git's version from running: a window, an approval, a quarantine, a hold, a young
 //! image, a taken port. Each of them only names its reason. [`decide`] weighs the reasons, and the
@@ -23,7 +23,7 @@ pub(crate) use why::{SharedFile, Unusable, Why};
 
 /// The version of one compose service. Of two, the one that is listed first prevails.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum InForce {
+pub(crate) enum EffectiveVersion {
     /// That of the release. Any other container is replaced.
     GoesBack(Why),
     /// That of the release, from which it is healed. Running containers are left as they are.
@@ -51,9 +51,9 @@ pub(crate) struct Facts<'a> {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Decision {
     /// The wait of every change.
-    of_all: Option<InForce>,
-    /// What each reason would have in force by itself.
-    reasons: BTreeMap<ServiceKey, BTreeSet<InForce>>,
+    of_all: Option<EffectiveVersion>,
+    /// What each reason would have in effect by itself.
+    reasons: BTreeMap<ServiceKey, BTreeSet<EffectiveVersion>>,
     /// The compose services that are not settled, and get nothing of git's version.
     pub on_release: Keys,
     /// The compose services that lack a part of git's version.
@@ -66,7 +66,7 @@ pub(crate) struct Decision {
 
 /// Weighs the facts.
 pub(crate) fn decide(facts: &Facts<'_>) -> Decision {
-    let of_all = facts.waits.of_all().cloned().map(InForce::Stays);
+    let of_all = facts.waits.of_all().cloned().map(EffectiveVersion::Stays);
     let mut decision = Decision { of_all, ..Decision::default() };
     for (waiter, why) in facts.waits.iter() {
         match waiter {
@@ -75,7 +75,7 @@ pub(crate) fn decide(facts: &Facts<'_>) -> Decision {
             Waiter::ImageOf(key) if why.is_failure() && decision.of_all.is_some() => {
                 decision.add(key, effect_of(why));
             }
-            Waiter::ImageOf(key) => decision.add(key, InForce::KeepsImage(why.clone())),
+            Waiter::ImageOf(key) => decision.add(key, EffectiveVersion::KeepsImage(why.clone())),
             Waiter::All | Waiter::File(_) => {}
         }
     }
@@ -84,7 +84,7 @@ pub(crate) fn decide(facts: &Facts<'_>) -> Decision {
             KeptUntil::Aged(_) => Why::Age,
             KeptUntil::Pulled | KeptUntil::LaterRun => Why::Pull,
         };
-        decision.add(key, InForce::KeepsImage(why));
+        decision.add(key, EffectiveVersion::KeepsImage(why));
         decision.pending.insert(key.clone());
     }
     for action in facts.remaining {
@@ -100,9 +100,10 @@ impl Decision {
         decide(&Facts { waits, observed, remaining: &[], outdated: &Keys::new() })
     }
 
-    /// The version that is in force for a compose service.
-    pub fn of(&self, key: &ServiceKey) -> &InForce {
-        let own = self.reasons.get(key).and_then(BTreeSet::first).unwrap_or(&InForce::Follows);
+    /// The version that is in effect for a compose service.
+    pub fn of(&self, key: &ServiceKey) -> &EffectiveVersion {
+        let own =
+            self.reasons.get(key).and_then(BTreeSet::first).unwrap_or(&EffectiveVersion::Follows);
         match &self.of_all {
             Some(of_all) if own.wait().is_none() => of_all,
             _ => own,
@@ -116,27 +117,32 @@ impl Decision {
 
     /// The compose services that go back to the release, or are kept there.
     pub fn going_back(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.reasons.keys().filter(|key| matches!(self.of(key), InForce::GoesBack(_)))
+        self.reasons.keys().filter(|key| matches!(self.of(key), EffectiveVersion::GoesBack(_)))
     }
 
     /// The compose services that stay on the release until a person approves a change.
     pub fn awaiting_approval(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.reasons.keys().filter(|key| matches!(self.of(key), InForce::Stays(Why::Approval(_))))
+        self.reasons
+            .keys()
+            .filter(|key| matches!(self.of(key), EffectiveVersion::Stays(Why::Approval(_))))
     }
 
     /// The compose services from which a new image is withheld that may be on this host.
     pub fn withheld_images(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
-        self.all_reasons().filter_map(|(key, in_force)| match in_force {
-            InForce::KeepsImage(why) if !matches!(why, Why::Age | Why::Pull) => Some((key, why)),
+        self.all_reasons().filter_map(|(key, effective)| match effective {
+            EffectiveVersion::KeepsImage(why) if !matches!(why, Why::Age | Why::Pull) => {
+                Some((key, why))
+            }
             _ => None,
         })
     }
 
     /// The compose services whose target or image has failed, alone or with another.
     pub fn failures(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
-        self.all_reasons().filter_map(|(key, in_force)| {
-            let why = in_force.why().filter(|why| why.is_failure())?;
-            let is_overruled = matches!(self.of(key), InForce::GoesBack(first) if first != why);
+        self.all_reasons().filter_map(|(key, effective)| {
+            let why = effective.why().filter(|why| why.is_failure())?;
+            let is_overruled =
+                matches!(self.of(key), EffectiveVersion::GoesBack(first) if first != why);
             (!is_overruled).then_some((key, why))
         })
     }
@@ -154,30 +160,33 @@ impl Decision {
 
     /// The compose services that are planned from their release, in the planner's terms.
     pub fn for_planner(&self) -> Waits {
-        let all = self.of_all.as_ref().and_then(InForce::wait).map(Why::for_planner);
+        let all = self.of_all.as_ref().and_then(EffectiveVersion::wait).map(Why::for_planner);
         let mut by_service = BTreeMap::new();
         for (key, reasons) in &self.reasons {
-            if let Some(why) = reasons.first().and_then(InForce::wait) {
+            if let Some(why) = reasons.first().and_then(EffectiveVersion::wait) {
                 by_service.insert(key.clone(), why.for_planner());
             }
         }
         Waits { all, by_service }
     }
 
-    fn all_reasons(&self) -> impl Iterator<Item = (&ServiceKey, &InForce)> {
+    fn all_reasons(&self) -> impl Iterator<Item = (&ServiceKey, &EffectiveVersion)> {
         self.reasons.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)))
     }
 
-    fn add(&mut self, key: &ServiceKey, in_force: InForce) {
-        self.reasons.entry(key.clone()).or_default().insert(in_force);
+    fn add(&mut self, key: &ServiceKey, effective: EffectiveVersion) {
+        self.reasons.entry(key.clone()).or_default().insert(effective);
     }
 
     fn add_remaining(&mut self, action: &Action, facts: &Facts<'_>) {
         let key = action.key();
         if let Some(why) = obstacle_to(action) {
-            self.add(&key, InForce::Blocked(why));
+            self.add(&key, EffectiveVersion::Blocked(why));
         } else if action.is_idle() {
-            if self.reasons.get(&key).is_some_and(|it| it.contains(&InForce::KeepsImage(Why::Age)))
+            if self
+                .reasons
+                .get(&key)
+                .is_some_and(|it| it.contains(&EffectiveVersion::KeepsImage(Why::Age)))
             {
                 self.awaiting_age.insert(key);
             }
@@ -203,46 +212,50 @@ impl Decision {
             return None;
         }
         match self.of(&key) {
-            InForce::Stays(_) if action.reason == Reason::Refused => Some(action.detail.clone()),
-            InForce::GoesBack(Why::Order(_)) => Some("until the next run".to_owned()),
-            InForce::Blocked(why @ Why::Frozen) => Some(format!("until {why}")),
+            EffectiveVersion::Stays(_) if action.reason == Reason::Refused => {
+                Some(action.detail.clone())
+            }
+            EffectiveVersion::GoesBack(Why::Order(_)) => Some("until the next run".to_owned()),
+            EffectiveVersion::Blocked(why @ Why::Frozen) => Some(format!("until {why}")),
             _ => None,
         }
     }
 }
 
-impl InForce {
+impl EffectiveVersion {
     pub fn why(&self) -> Option<&Why> {
         match self {
-            InForce::GoesBack(why)
-            | InForce::Stays(why)
-            | InForce::Blocked(why)
-            | InForce::KeepsImage(why) => Some(why),
-            InForce::Follows => None,
+            EffectiveVersion::GoesBack(why)
+            | EffectiveVersion::Stays(why)
+            | EffectiveVersion::Blocked(why)
+            | EffectiveVersion::KeepsImage(why) => Some(why),
+            EffectiveVersion::Follows => None,
         }
     }
 
     /// The reason for planning from the release.
     fn wait(&self) -> Option<&Why> {
         match self {
-            InForce::GoesBack(why) | InForce::Stays(why) => Some(why),
-            InForce::Blocked(_) | InForce::KeepsImage(_) | InForce::Follows => None,
+            EffectiveVersion::GoesBack(why) | EffectiveVersion::Stays(why) => Some(why),
+            EffectiveVersion::Blocked(_)
+            | EffectiveVersion::KeepsImage(_)
+            | EffectiveVersion::Follows => None,
         }
     }
 }
 
-/// What a reason has in force for a compose service that it holds as a whole.
-fn effect_of(why: &Why) -> InForce {
+/// What a reason has in effect for a compose service that it holds as a whole.
+fn effect_of(why: &Why) -> EffectiveVersion {
     use Why::*;
     let effect = match why {
         Hold(_) | Quarantine(_) | Retry(_) | Companion(_) | Order(_) | Restore | FailedFile(_) => {
-            InForce::GoesBack
+            EffectiveVersion::GoesBack
         }
         Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
         | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | NeededBy(_)
-        | Dependency(_) | StartOutage(_) => InForce::Stays,
-        MissingImage(_) | Frozen | Obstacle => InForce::Blocked,
-        Age | Pull => InForce::KeepsImage,
+        | Dependency(_) | StartOutage(_) => EffectiveVersion::Stays,
+        MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
+        Age | Pull => EffectiveVersion::KeepsImage,
     };
     effect(why.clone())
 }
