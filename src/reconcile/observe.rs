@@ -134,8 +134,8 @@ impl Observation {
         clients: &Clients<'_>,
         service: &Service,
     ) -> Result<Vec<&Container>, Problem> {
-        let mut conduct = self.record.pending.conduct.clone();
-        crash_loop::looping(clients, &self.containers, service.verify.soak, &mut conduct)
+        let mut baseline = self.record.pending.baseline.clone();
+        crash_loop::looping(clients, &self.containers, service.verify.soak, &mut baseline)
     }
 
     /// The container ids of a compose service.

@@ -36,7 +36,7 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     reopen_attempts(&mut record);
     record.quarantine.clear();
     record.delays = Delays::default();
-    record.pending.conduct.forgive_crashes();
+    record.pending.baseline.forgive_crashes();
     end_hold(&mut record);
     state.store(&lock, &record)?;
     Ok(record != before)

@@ -6,7 +6,7 @@ use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerMount, Inspected, State};
 use crate::problem::Problem;
 use crate::state::Listened;
-use crate::state::containers::conduct::Endpoints;
+use crate::state::containers::health_baseline::Endpoints;
 use crate::sys::net::ports::InnerPorts;
 use crate::sys::net::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
 use crate::sys::net::ports::peers::socket_paths;

@@ -45,11 +45,11 @@ pub fn begin(
         }
         // An earlier attempt has seen the old version, and what runs now is none to go by.
         if record.attempt(&action.key()).is_none() {
-            let habits = &mut begun.pending.conduct.habits;
+            let habits = &mut begun.pending.baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
             habits.extend(outset.habits.get(&action.key()).map(|habit| (action.key(), *habit)));
             if let Some(seen) = outset.endpoints.get(&action.key()) {
-                let endpoints = &mut begun.pending.conduct.endpoints;
+                let endpoints = &mut begun.pending.baseline.endpoints;
                 endpoints.retain(|(key, _)| !action.belongs_to(key));
                 endpoints.push((action.key(), seen.clone()));
             }

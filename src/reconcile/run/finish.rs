@@ -1,9 +1,9 @@
 //! The record and clean-up steps of a run.
 
 mod against_git;
-mod conduct;
 mod dependents;
 mod failures;
+mod health_baseline;
 mod orphans;
 pub mod outcome;
 mod pending;

@@ -93,8 +93,8 @@ fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> R
     let Plan { observation, actions, .. } = plan;
     let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
     let checks = checks::review(scope.cx.clients, record, &observation.containers, is_replaced)?;
-    observation.record.pending.conduct.checks.clone_from(&checks);
-    record.pending.conduct.checks = checks;
+    observation.record.pending.baseline.checks.clone_from(&checks);
+    record.pending.baseline.checks = checks;
     Ok(())
 }
 

@@ -319,7 +319,7 @@ impl Plan {
     ) -> Result<Outset, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = target.stacks.dependencies();
-        let mut checks = record.pending.conduct.checks.clone();
+        let mut checks = record.pending.baseline.checks.clone();
         // A rollback only has to bring back what there was.
         checks.failing.retain(|check| {
             target.restores(&check.key)

@@ -11,7 +11,7 @@ use crate::reconcile::observe::listeners;
 use crate::stacks::model::network::routes::Routes;
 use crate::stacks::stack::{Stack, Stacks, declared};
 use crate::state::Record;
-use crate::state::containers::conduct::Checks;
+use crate::state::containers::health_baseline::Checks;
 
 /// A gap in the verification of a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -28,7 +28,7 @@ use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
-use crate::state::containers::conduct::Checks;
+use crate::state::containers::health_baseline::Checks;
 use crate::sys::net::ports::inside::listens;
 
 /// The place of a changed compose service among the others, and the times of its change.

@@ -10,7 +10,7 @@ use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, looping};
 use crate::reconcile::observe::listeners::siblings;
 use crate::stacks::model::network::routes::Routes;
 use crate::state::Listened;
-use crate::state::containers::conduct::Conduct;
+use crate::state::containers::health_baseline::HealthBaseline;
 use crate::sys::net::ports::InnerPorts;
 use crate::sys::net::ports::inside::{Socket, listening, sockets};
 
@@ -93,5 +93,5 @@ fn lacks_a_sibling(
         before.siblings.contains(&it.name) && !StatusText::Unhealthy.is_in(&it.status)
     });
     Ok(present.len() < before.siblings.len()
-        || !looping(clients, &present, USUAL_SOAK, &mut Conduct::default())?.is_empty())
+        || !looping(clients, &present, USUAL_SOAK, &mut HealthBaseline::default())?.is_empty())
 }

@@ -10,7 +10,7 @@ use crate::decide::verdict::readiness::{Check, Ports, Proof, Readiness};
 use crate::docker::engine::{ContainerId, Inspected};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::{self, provider_of};
-use crate::state::containers::conduct::Endpoints;
+use crate::state::containers::health_baseline::Endpoints;
 use crate::sys::net::ports::inside::tcp_ports;
 
 /// A container with the time of its start.

@@ -11,7 +11,7 @@ use crate::reconcile::observe::mounted_text::mounted_text;
 use crate::stacks::model::network::hosts::HostNames;
 use crate::stacks::model::storage::data::{mounted, written_by};
 use crate::state::StateDir;
-use crate::state::containers::conduct::Endpoints;
+use crate::state::containers::health_baseline::Endpoints;
 
 /// One poll from a failing container at the others.
 pub(super) struct Caller<'a> {
@@ -33,8 +33,9 @@ impl<'a> Caller<'a> {
         let read = || {
             let mut known = BTreeMap::new();
             for name in self.state.recorded() {
-                known
-                    .extend(self.state.record(&name).unwrap_or_default().pending.conduct.endpoints);
+                known.extend(
+                    self.state.record(&name).unwrap_or_default().pending.baseline.endpoints,
+                );
             }
             known
         };

@@ -18,7 +18,7 @@ use crate::reconcile::observe::health::checks::overlook;
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::{Observation, listeners};
 use crate::state::StateDir;
-use crate::state::containers::conduct::{Checks, Endpoints};
+use crate::state::containers::health_baseline::{Checks, Endpoints};
 
 /// A compose service to verify.
 pub struct Subject {
@@ -98,7 +98,7 @@ impl Outset {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
-        let (conduct, mut habits) = (&observation.record.pending.conduct, BTreeMap::new());
+        let (baseline, mut habits) = (&observation.record.pending.baseline, BTreeMap::new());
         let mut endpoints = BTreeMap::new();
         for key in &changing {
             let find = |state| observation.containers_of(key).find(move |c| c.state == state);
@@ -108,11 +108,11 @@ impl Outset {
             let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { continue };
             let Some((created, started)) = seen.created.zip(seen.started_at) else { continue };
             overlook(&checks, key, &mut seen);
-            let known = conduct.exits.get(&seen.id.0);
+            let known = baseline.exits.get(&seen.id.0);
             let mut log = exits(clients, &seen, known.cloned())?;
-            log.assume(conduct.habit(key));
+            log.assume(baseline.habit(key));
             if !seen.is_unhealthy() && !is_loop(&log, &seen, soak, at) {
-                let inherited = conduct.habit(key).filter(|habit| habit.may_last(at - created));
+                let inherited = baseline.habit(key).filter(|habit| habit.may_last(at - created));
                 let habit = Habit::of(&log, created..at).or(inherited.copied());
                 habits.extend(habit.map(|habit| (key.clone(), habit)));
             }

@@ -11,7 +11,7 @@ use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::move_over::MoveOver;
 use crate::decide::plan::{DesiredService, ServiceKey};
-use crate::state::containers::conduct::Conduct;
+use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::storage::file::is_zero;
 use crate::sys::sha256::sha256;
 
@@ -31,8 +31,8 @@ pub struct Pending {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) left_networks: BTreeMap<String, String>,
     /// The measure for the versions to come.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub(crate) conduct: Conduct,
+    #[serde(rename = "conduct", skip_serializing_if = "is_zero")]
+    pub(crate) baseline: HealthBaseline,
     /// The `depends_on` of the release, which is no part of a definition, by project and compose service.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) depends_on: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,

@@ -11,13 +11,13 @@ use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::condition::TERMINATED;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::state::containers::conduct::Conduct;
+use crate::state::containers::health_baseline::HealthBaseline;
 
 /// The default of `verify.soak`, for a container that may belong to any service or to none.
 pub const USUAL_SOAK: Duration = Duration::from_secs(10);
 
 /// The containers in a crash loop. Inspects only those that the list shows as just started, and notes
-/// their exits in the `conduct`.
+/// their exits in the `baseline`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -25,21 +25,21 @@ pub fn looping<'c>(
     clients: &Clients<'_>,
     containers: &'c [Container],
     soak: Duration,
-    conduct: &mut Conduct,
+    baseline: &mut HealthBaseline,
 ) -> Result<Vec<&'c Container>, Problem> {
     let (mut found, now) = (Vec::new(), clients.clock.now());
     for container in containers.iter().filter(|c| has_just_started(c)) {
         let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
-        let known = conduct.exits.get(&seen.id.0);
+        let known = baseline.exits.get(&seen.id.0);
         let mut log = exits(clients, &seen, known.cloned())?;
-        log.assume(conduct.habit(&container.key()));
+        log.assume(baseline.habit(&container.key()));
         if is_loop(&log, &seen, soak, now) {
             found.push(container);
         }
         // A worker that keeps exiting by design is not worth a write in each run.
         let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
         if seen.restart_count > 0 && !is_as_before {
-            conduct.exits.insert(seen.id.0, log);
+            baseline.exits.insert(seen.id.0, log);
         }
     }
     // After a start of the engine, containers may restart until their dependencies are up.

@@ -152,9 +152,9 @@ fn is_crashing(
     key: &ServiceKey,
     seen: &Inspected,
 ) -> Result<bool, Problem> {
-    let conduct = &record.pending.conduct;
-    let mut log = exits(clients, seen, conduct.exits.get(&seen.id.0).cloned())?;
-    log.assume(conduct.habit(key));
+    let baseline = &record.pending.baseline;
+    let mut log = exits(clients, seen, baseline.exits.get(&seen.id.0).cloned())?;
+    log.assume(baseline.habit(key));
     let has_just_failed =
         seen.state == State::Restarting && seen.exit_code != 0 && !log.rests(USUAL_SOAK);
     Ok(has_just_failed || is_loop(&log, seen, USUAL_SOAK, clients.clock.now()))

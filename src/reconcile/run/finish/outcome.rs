@@ -1,6 +1,6 @@
 //! The error and the result of a run that was not rolled back.
 
-use super::{conduct, pending, release};
+use super::{health_baseline, pending, release};
 use crate::decide::effective_version::Decision;
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
@@ -23,8 +23,8 @@ pub fn record(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<Outcome, Problem> {
-    let unrecorded = conduct::find_failing(scope, plan, record, applied)?;
-    conduct::note(scope, plan, record, applied, report)?;
+    let unrecorded = health_baseline::find_failing(scope, plan, record, applied)?;
+    health_baseline::note(scope, plan, record, applied, report)?;
     plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
     evidence::collect_from_failed(scope, &plan.observation, applied);
     let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));

@@ -28,7 +28,7 @@ use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::stacks::model::Model;
 use crate::stacks::model::network::hosts::HostNames;
-use crate::state::containers::conduct::Conduct;
+use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::repository::torn_files;
 use crate::state::{Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases};
 
@@ -58,8 +58,8 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
     }
     let times = ChangeTimes { changed, well_since: Some(changed), timeout };
     let review = Review { scope, record, probation, times };
-    let mut conduct = record.pending.conduct.clone();
-    let mut faults = review.find_faults(&mut conduct, &mut withheld)?;
+    let mut baseline = record.pending.baseline.clone();
+    let mut faults = review.find_faults(&mut baseline, &mut withheld)?;
     // Read even without a fault, so that a broken file is logged before it is needed.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
@@ -72,16 +72,16 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
         // Healing starts and judges one that has exited.
         let running = record.service(key).filter(|_| *cause != Cause::Exited);
         let ids = running.into_iter().flat_map(|release| &release.containers);
-        conduct.failed.extend(ids.map(|id| (id.clone(), why.clone())));
+        baseline.failed.extend(ids.map(|id| (id.clone(), why.clone())));
         withheld.insert(key.clone(), why);
         false
     });
     let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else {
-        record.pending.conduct = conduct;
+        record.pending.baseline = baseline;
         return Ok(withheld);
     };
     *record = review.go_back(&faults, earlier, &mut withheld)?;
-    record.pending.conduct = conduct;
+    record.pending.baseline = baseline;
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
     }
@@ -93,10 +93,10 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
 
 impl Review<'_> {
     /// Finds the compose services of which a recorded container failed by itself. Adds those that a
-    /// neighbour excuses to `withheld`, and their exits to the `conduct`.
+    /// neighbour excuses to `withheld`, and their exits to the `baseline`.
     fn find_faults(
         &self,
-        conduct: &mut Conduct,
+        baseline: &mut HealthBaseline,
         withheld: &mut Withheld,
     ) -> Result<Faults, Problem> {
         let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
@@ -114,14 +114,14 @@ impl Review<'_> {
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
                     && let Some(mut seen) = clients.engine()?.inspect(&container.id)?
                 {
-                    overlook(&conduct.checks, &key, &mut seen);
+                    overlook(&baseline.checks, &key, &mut seen);
                     let mut log = self.exits(&key, &seen)?;
                     if let Some(fault) = self.fault(&container, &seen, &mut log, withheld)? {
                         withheld.remove(&key);
                         faults.entry(key).or_insert(fault);
                     }
                     if !log.exits.is_empty() || log.restarts > 0 {
-                        conduct.exits.insert(seen.id.0, log);
+                        baseline.exits.insert(seen.id.0, log);
                     }
                 }
             }
@@ -131,12 +131,12 @@ impl Review<'_> {
 
     /// The exits of a container. One without a log had not restarted by the end of its soak.
     fn exits(&self, key: &ServiceKey, seen: &Inspected) -> Result<ExitLog, Problem> {
-        let conduct = &self.record.pending.conduct;
+        let baseline = &self.record.pending.baseline;
         let unbroken = ExitLog::since(seen.created.unwrap_or_default(), 0);
         let unbroken = ExitLog { until: self.times.changed, ..unbroken };
-        let known = conduct.exits.get(&seen.id.0).cloned().unwrap_or(unbroken);
+        let known = baseline.exits.get(&seen.id.0).cloned().unwrap_or(unbroken);
         let mut log = exits(self.scope.cx.clients, seen, Some(known))?;
-        log.assume(conduct.habit(key));
+        log.assume(baseline.habit(key));
         Ok(log)
     }
 
@@ -149,7 +149,7 @@ impl Review<'_> {
             let streak = log.streak(soak).filter(|exit| exit.at > changed && !exit.is_excused);
             return failures.max(streak.count() as u64);
         }
-        match self.record.pending.conduct.habit(key) {
+        match self.record.pending.baseline.habit(key) {
             Some(habit)
                 if habit.explains(failures, now - changed, self.probation.until - changed) =>
             {
@@ -256,7 +256,7 @@ impl Review<'_> {
             let hosts = HostNames::declared(&other.service, theirs, []);
             definition.is_some_and(|own| hosts.are_in_definition(own))
         };
-        let checks = self.record.pending.conduct.checks.clone();
+        let checks = self.record.pending.baseline.checks.clone();
         let mut setting =
             Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks, &cx.state);
         // An application may exit only now because its database, which changed with it, was slow.

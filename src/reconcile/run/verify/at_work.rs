@@ -225,7 +225,7 @@ fn is_stalled(
     work == Work::ShortLived
         || work == Work::Lasting
             && beyond.is_some_and(|beyond| beyond >= scope.service.verify.timeout)
-        || record.pending.conduct.stalled.contains(&seen.id.0)
+        || record.pending.baseline.stalled.contains(&seen.id.0)
 }
 
 /// Returns true if a container that was late now passes its health check, and listens.

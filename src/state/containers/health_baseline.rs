@@ -13,7 +13,7 @@ use crate::state::storage::file::is_zero;
 /// The part of a record that later verdicts go by. Containers are listed by their ids.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Conduct {
+pub(crate) struct HealthBaseline {
     #[serde(skip_serializing_if = "is_zero")]
     pub checks: Checks,
     /// The containers that were seen to have restarted.
@@ -95,14 +95,14 @@ impl Checks {
     }
 }
 
-impl Conduct {
+impl HealthBaseline {
     pub fn habit(&self, key: &ServiceKey) -> Option<&Habit> {
         self.habits.iter().find(|(of, _)| of == key).map(|(_, habit)| habit)
     }
 
     /// Forgets all but these compose `services` and `containers`.
     pub fn retain(&mut self, services: &BTreeSet<ServiceKey>, containers: &BTreeSet<String>) {
-        let Conduct { checks, exits, habits, endpoints, failed, stalled } = self;
+        let HealthBaseline { checks, exits, habits, endpoints, failed, stalled } = self;
         checks.passed.retain(|key| services.contains(key));
         checks.failing.retain(|check| match &check.debt {
             Debt::Owed { container, .. } => containers.contains(container),

@@ -19,7 +19,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::coverage::waived_check;
 use crate::reconcile::verify::{Verdict, restarting, unhealthy};
 use crate::state::Record;
-use crate::state::containers::conduct::Conduct;
+use crate::state::containers::health_baseline::HealthBaseline;
 
 /// Adds verdicts for failing containers that this run did not touch. A compose service without a record
 /// gets none, so that it is recorded as it runs; the first such problem is returned.
@@ -30,8 +30,8 @@ pub fn find_failing(
     applied: &mut Applied,
 ) -> Result<Option<Problem>, Problem> {
     let Plan { target, observation, .. } = plan;
-    let (conduct, soak) = (&mut record.pending.conduct, scope.service.verify.soak);
-    let loops = looping(scope.cx.clients, &observation.containers, soak, conduct)?;
+    let (baseline, soak) = (&mut record.pending.baseline, scope.service.verify.soak);
+    let loops = looping(scope.cx.clients, &observation.containers, soak, baseline)?;
     let mut unrecorded = None;
     for container in &observation.containers {
         let key = container.key();
@@ -40,7 +40,8 @@ pub fn find_failing(
         }
         let is_young =
             |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
-        if let Some((problem, why)) = kept_failure(scope, container, &mut record.pending.conduct)? {
+        if let Some((problem, why)) = kept_failure(scope, container, &mut record.pending.baseline)?
+        {
             applied.withheld.insert(key.clone(), why);
             applied.verdicts.insert(key, Verdict::Bad(problem));
         } else if loops.iter().all(|it| it.id != container.id) {
@@ -66,23 +67,23 @@ fn crashing(container: &Container) -> Problem {
 fn kept_failure(
     scope: RunScope<'_>,
     container: &Container,
-    conduct: &mut Conduct,
+    baseline: &mut HealthBaseline,
 ) -> Result<Option<(Problem, String)>, Problem> {
     let id = &container.id.0;
-    let Some(why) = conduct.failed.get(id).cloned() else { return Ok(None) };
-    update_exits(scope, container, conduct)?;
+    let Some(why) = baseline.failed.get(id).cloned() else { return Ok(None) };
+    update_exits(scope, container, baseline)?;
     let length = TimeDelta::from_std(scope.service.verify.probation).unwrap_or(TimeDelta::MAX);
     let since = scope.now().checked_sub_signed(length).unwrap_or_default();
-    let log = conduct.exits.get(id).filter(|log| log.restarts >= log.before_soak + RESTARTS_MAX);
+    let log = baseline.exits.get(id).filter(|log| log.restarts >= log.before_soak + RESTARTS_MAX);
     if log.is_some_and(|log| log.failures_after(since) > 0) {
         return Ok(Some((crashing(container), why)));
     }
     if StatusText::Unhealthy.is_in(&container.status)
-        && conduct.checks.passed.contains(&container.key())
+        && baseline.checks.passed.contains(&container.key())
     {
         return Ok(Some((unhealthy(&container.compose_service, &container.name), why)));
     }
-    conduct.failed.remove(id);
+    baseline.failed.remove(id);
     Ok(None)
 }
 
@@ -90,15 +91,15 @@ fn kept_failure(
 fn update_exits(
     scope: RunScope<'_>,
     container: &Container,
-    conduct: &mut Conduct,
+    baseline: &mut HealthBaseline,
 ) -> Result<(), Problem> {
     let clients = scope.cx.clients;
     if !has_just_started(container)
         && let Some(seen) = clients.engine()?.inspect(&container.id)?
         && seen.restart_count > 0
     {
-        let log = exits(clients, &seen, conduct.exits.get(&seen.id.0).cloned())?;
-        conduct.exits.insert(seen.id.0, log);
+        let log = exits(clients, &seen, baseline.exits.get(&seen.id.0).cloned())?;
+        baseline.exits.insert(seen.id.0, log);
     }
     Ok(())
 }
@@ -115,13 +116,13 @@ pub fn note(
     let verified = Vec::from_iter(
         containers.iter().filter(|it| applied.verified.contains(&it.key())).cloned(),
     );
-    record.pending.conduct.checks = checks::review(clients, record, &verified, |_| false)?;
+    record.pending.baseline.checks = checks::review(clients, record, &verified, |_| false)?;
     let declared = plan.target.desired.services().map(|(key, _)| key);
     let services = declared.chain(record.services().map(|(key, _)| key)).collect();
-    let conduct = &mut record.pending.conduct;
+    let baseline = &mut record.pending.baseline;
     for container in &verified {
-        update_exits(scope, container, conduct)?;
-        if let Some(log) = conduct.exits.get_mut(&container.id.0) {
+        update_exits(scope, container, baseline)?;
+        if let Some(log) = baseline.exits.get_mut(&container.id.0) {
             (log.before_soak, log.until) = (log.restarts, scope.now());
         }
         let warning = waived_check(clients, &applied.outset.checks, container)?.map(|check| {
@@ -134,9 +135,9 @@ pub fn note(
         }
     }
     for key in applied.stalled.keys() {
-        conduct.stalled.extend(plan.observation.ids_of(key));
+        baseline.stalled.extend(plan.observation.ids_of(key));
     }
     let existing: BTreeSet<String> = containers.iter().map(|it| it.id.0.clone()).collect();
-    conduct.retain(&services, &existing);
+    baseline.retain(&services, &existing);
     Ok(())
 }
