@@ -38,24 +38,24 @@ struct Lineup {
     partners: BTreeSet<String>,
     /// The handover partners that follow each run, even if the pass did not include them.
     next: BTreeMap<String, Vec<String>>,
-    /// The footprints of unfinished runs, the oldest first.
-    footprints: Vec<(String, Footprint)>,
+    /// The shared resources of unfinished runs, the oldest first.
+    occupied: Vec<(String, SharedResources)>,
     /// The runs that must end before a queued one begins. They are parked or have an older
-    /// footprint, so the waiting is never circular.
+    /// shared resources, so the waiting is never circular.
     after: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// The resources through which a run can disturb another, such as `network NAME`.
 #[derive(Debug, Default)]
-pub struct Footprint {
+pub struct SharedResources {
     /// The resources that the run may change.
     pub owns: BTreeSet<String>,
     /// The resources that it relies on.
     pub uses: BTreeSet<String>,
 }
 
-impl Footprint {
-    fn disturbs(&self, other: &Footprint) -> bool {
+impl SharedResources {
+    fn disturbs(&self, other: &SharedResources) -> bool {
         !self.owns.is_disjoint(&other.owns) || !self.owns.is_disjoint(&other.uses)
     }
 }
@@ -102,7 +102,7 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         let is_postponed = lineup.postponed.remove(name);
         if is_postponed && lineup.after.contains_key(name) {
-            // It keeps its footprint, so that the services that depend on it stay behind it.
+            // It keeps its shared resources, so that the services that depend on it stay behind it.
             lineup.queued.push_back(name.to_owned());
             return Vec::new();
         }
@@ -128,27 +128,27 @@ impl RunQueue {
         partners
     }
 
-    /// Registers the footprint of a run until it ends.
-    pub fn occupy(&self, name: &str, footprint: Footprint) {
-        let footprints = &mut self.0.borrow_mut().footprints;
-        match footprints.iter_mut().find(|(owner, _)| owner == name) {
-            Some((_, earlier)) => *earlier = footprint,
-            None => footprints.push((name.to_owned(), footprint)),
+    /// Registers the shared resources of a run until it ends.
+    pub fn occupy(&self, name: &str, resources: SharedResources) {
+        let occupied = &mut self.0.borrow_mut().occupied;
+        match occupied.iter_mut().find(|(owner, _)| owner == name) {
+            Some((_, earlier)) => *earlier = resources,
+            None => occupied.push((name.to_owned(), resources)),
         }
     }
 
-    /// Returns true if an unfinished run has a footprint.
-    pub fn has_footprints(&self) -> bool {
-        !self.0.borrow().footprints.is_empty()
+    /// Returns true if an unfinished run has shared resources.
+    pub fn has_occupied(&self) -> bool {
+        !self.0.borrow().occupied.is_empty()
     }
 
-    /// Lines a service up behind the older and the parked runs whose footprints overlap with its
+    /// Lines a service up behind the older and the parked runs whose shared resources overlap with its
     /// own. Returns true if there are any; the caller then postpones its run.
     pub fn defer_if_related(&self, name: &str) -> bool {
-        let Lineup { footprints, parked, after, .. } = &mut *self.0.borrow_mut();
-        let Some(at) = footprints.iter().position(|(owner, _)| owner == name) else { return false };
-        let own = &footprints[at].1;
-        for (index, (other, theirs)) in footprints.iter().enumerate() {
+        let Lineup { occupied, parked, after, .. } = &mut *self.0.borrow_mut();
+        let Some(at) = occupied.iter().position(|(owner, _)| owner == name) else { return false };
+        let own = &occupied[at].1;
+        for (index, (other, theirs)) in occupied.iter().enumerate() {
             let goes_first = index < at || index > at && parked.contains(other);
             if goes_first && (own.disturbs(theirs) || theirs.disturbs(own)) {
                 log::debug!("{name} comes after {other}: one could disturb the other");
@@ -232,7 +232,7 @@ impl Lineup {
     /// Frees the services that waited for a run.
     fn release(&mut self, name: &str) {
         self.parked.remove(name);
-        self.footprints.retain(|(owner, _)| owner != name);
+        self.occupied.retain(|(owner, _)| owner != name);
         self.after.retain(|_, earlier| {
             earlier.remove(name);
             !earlier.is_empty()
@@ -242,7 +242,7 @@ impl Lineup {
 
 #[cfg(test)]
 mod tests {
-    use super::{Footprint, RunQueue};
+    use super::{RunQueue, SharedResources};
 
     fn queue(count: usize) -> RunQueue {
         let queue = RunQueue::default();
@@ -311,7 +311,7 @@ mod tests {
                 while let Some(name) = queue.pop() {
                     let service = &services[name.parse::<usize>().unwrap()];
                     let [owns, uses] = [0, 1].map(|at| [service[at].to_owned()].into());
-                    queue.occupy(&name, Footprint { owns, uses });
+                    queue.occupy(&name, SharedResources { owns, uses });
                     assert!(!queue.is_deadlocked(&name), "{name} of {services:?}");
                     if queue.defer_if_related(&name) || queue.is_pending(service[3]) {
                         queue.postpone(&name);

@@ -4,7 +4,6 @@
 pub mod blocked;
 pub mod denied;
 pub mod down;
-pub mod footprint;
 pub mod handover;
 pub mod lease;
 mod left_files;
@@ -15,6 +14,7 @@ mod paused_dependents;
 pub mod pre_script;
 pub mod preflight;
 pub mod running_hooks;
+pub mod shared_resources;
 pub mod succession;
 pub mod way_back;
 pub mod writers;

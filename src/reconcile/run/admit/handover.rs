@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{footprint, preflight};
+use super::{preflight, shared_resources};
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::problem::{Problem, Trouble};
@@ -35,7 +35,7 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     if scope.is_inner() {
         return Ok(());
     }
-    if footprint::follows_another_run(scope, plan) {
+    if shared_resources::follows_another_run(scope, plan) {
         return Err(postpone(scope));
     }
     // A new container would lose its namespace again if the parent changes too.

@@ -3,7 +3,7 @@
 
 use crate::decide::plan::{Parent, Step};
 use crate::reconcile::apply::changed_networks;
-use crate::reconcile::context::run_queue::Footprint;
+use crate::reconcile::context::run_queue::SharedResources;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::report::Gate;
 use crate::reconcile::run::plan::Plan;
@@ -20,17 +20,17 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     let queue = &scope.cx.queue;
     let is_settled = plan.observation.unproven.is_empty()
         && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);
-    if is_settled && !queue.has_footprints() {
+    if is_settled && !queue.has_occupied() {
         return false;
     }
-    queue.occupy(scope.name(), footprint(scope, plan));
+    queue.occupy(scope.name(), resources(scope, plan));
     // A run that takes over a port never waits: the giver has stopped, so that port is dead until then.
     !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
 }
 
-fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
+fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     let Plan { target, observation, actions, .. } = plan;
-    let Footprint { mut owns, mut uses } = Footprint::default();
+    let SharedResources { mut owns, mut uses } = SharedResources::default();
     uses.insert(SUBNETS.to_owned());
     for project in target.stacks.projects() {
         if changed_networks::changes(&target.desired, &observation.record, &project) {
@@ -61,5 +61,5 @@ fn footprint(scope: RunScope<'_>, plan: &Plan) -> Footprint {
     if actions.iter().any(|action| stops(action, observation)) {
         owns.extend(service.lease.iter().map(|lease| format!("lease {}", lease.group)));
     }
-    Footprint { owns, uses }
+    SharedResources { owns, uses }
 }
