@@ -128,7 +128,7 @@ impl Decision {
     }
 
     /// The compose services from which a new image is withheld that may be on this host.
-    pub fn withheld_images(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
+    pub fn deferred_images(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
         self.all_reasons().filter_map(|(key, effective)| match effective {
             EffectiveVersion::KeepsImage(why) if !matches!(why, Why::Age | Why::Pull) => {
                 Some((key, why))
@@ -155,7 +155,7 @@ impl Decision {
 
     /// Returns true if a change or an image waits, other than for its age.
     pub fn defers(&self) -> bool {
-        !self.deferred.is_empty() || self.withheld_images().next().is_some()
+        !self.deferred.is_empty() || self.deferred_images().next().is_some()
     }
 
     /// The compose services that are planned from their release, in the planner's terms.

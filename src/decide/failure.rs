@@ -75,7 +75,7 @@ pub(crate) struct Ruling {
     /// Those of both that go back with their data.
     pub with_data: Keys,
     /// The changes that stay in place.
-    pub withheld: Reasons,
+    pub skipped_rollbacks: Reasons,
     /// The compose services whose change the next run judges.
     pub open: Keys,
 }
@@ -92,11 +92,11 @@ pub(crate) fn find(run: &Verdicts) -> Ruling {
         run.hindrance(key, migration).or(awaited.cloned())
     };
     let mut ruling =
-        Ruling { withheld: run.undecided.clone(), open: run.open(), ..Ruling::default() };
+        Ruling { skipped_rollbacks: run.undecided.clone(), open: run.open(), ..Ruling::default() };
     let mut failed = Keys::new();
     for key in run.faults.keys() {
         match hindrance(key) {
-            Some(why) => ruling.withheld.extend([(key.clone(), why)]),
+            Some(why) => ruling.skipped_rollbacks.extend([(key.clone(), why)]),
             None => failed.extend([key.clone()]),
         }
     }
@@ -155,7 +155,7 @@ impl Verdicts {
             reversible.clone()
         } else if culprits.iter().any(|key| self.faults[key].has_run) {
             let kept = &self.worth_keeping(failed, &(&bound | &ruling.with_data)) & reversible;
-            ruling.withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
+            ruling.skipped_rollbacks.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
             reversible - &kept
         } else {
             reversible & &bound

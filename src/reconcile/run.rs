@@ -18,11 +18,11 @@ mod preview;
 mod progress;
 mod rollback;
 pub mod scope;
+mod skipped_rollback;
 mod snapshots;
 pub mod targets;
 mod ties;
 mod verify;
-mod withheld;
 
 use std::cell::RefCell;
 use std::sync::Arc;

@@ -64,7 +64,7 @@ impl Conditions {
             }
         }
         all.drop_echo_of_engine();
-        all.withhold_remedies(status);
+        all.hide_remedies(status);
         all
     }
 
@@ -85,7 +85,7 @@ impl Conditions {
     }
 
     /// The advice of an earlier run may be just what the present one is doing, or get in its way.
-    fn withhold_remedies(&mut self, status: &HostStatus) {
+    fn hide_remedies(&mut self, status: &HostStatus) {
         for service in status.services.iter().filter(|it| it.answers.is_deploying()) {
             let name = &service.name;
             for condition in self.0.iter_mut().filter(|it| it.is_about(name)) {

@@ -33,7 +33,7 @@ fn verdicts(text: &str) -> Verdicts {
 
 #[test]
 fn a_failure_takes_back_what_it_may() {
-    // The change; its culprits, companions, those with data, the withheld and the open ones.
+    // The change; its culprits, companions, those with data, the skipped and the open ones.
     for (text, expected) in [
         ("app, db data", "||||"),
         ("app failed, side", "app|side|||"),
@@ -53,10 +53,11 @@ fn a_failure_takes_back_what_it_may() {
         ("app failed >db, db undecided", "|||app db|app db"),
     ] {
         let ruling = find(&verdicts(text));
-        let withheld = ruling.withheld.into_keys().collect();
+        let skipped_rollbacks = ruling.skipped_rollbacks.into_keys().collect();
         let names =
             |keys: Keys| keys.into_iter().map(|key| key.service).collect::<Vec<_>>().join(" ");
-        let found = [ruling.culprits, ruling.companions, ruling.with_data, withheld, ruling.open];
+        let found =
+            [ruling.culprits, ruling.companions, ruling.with_data, skipped_rollbacks, ruling.open];
         assert_eq!(found.map(names).join("|"), expected, "{text}");
     }
 }

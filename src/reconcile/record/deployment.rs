@@ -25,7 +25,7 @@ pub struct Deployment<'a> {
     /// The compose services whose change stays open, so that the next run judges it.
     pub open: &'a BTreeSet<ServiceKey>,
     /// The reasons why changes that are not good stay in place.
-    pub withheld: &'a BTreeMap<ServiceKey, String>,
+    pub skipped_rollbacks: &'a BTreeMap<ServiceKey, String>,
     /// The containers and images after the actions.
     pub observation: &'a Observation,
     /// The target commit.
@@ -46,7 +46,7 @@ impl Deployment<'_> {
             let is_open = self.open.contains(key);
             let mut attempt = Attempt { ended: attempt.ended || !is_open, ..attempt };
             attempt.excused |= is_open;
-            if let Some(why) = self.withheld.get(key) {
+            if let Some(why) = self.skipped_rollbacks.get(key) {
                 attempt.left_because = Some(why.clone());
             }
             if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty()

@@ -68,7 +68,7 @@ pub struct Applied {
     /// Dependents that were restarted because `health.local_url` was silent.
     pub restarted: BTreeSet<ServiceKey>,
     /// Compose services that are not good and are not rolled back, each with the reason.
-    pub withheld: BTreeMap<ServiceKey, String>,
+    pub skipped_rollbacks: BTreeMap<ServiceKey, String>,
     /// The compose services whose change stays open, so that the next run judges it.
     pub open: BTreeSet<ServiceKey>,
     /// Those of them whose work no longer excuses them, each with its problem.

@@ -36,7 +36,7 @@ pub fn open(
 ) -> Resumable<Opening> {
     succession::review(scope, record, predict_run)?;
     ordered::rehearse(scope, record)?;
-    let withheld = probation::review(scope, record)?;
+    let skipped_rollbacks = probation::review(scope, record)?;
     let earlier_settings = record.settings.latest.clone();
     let earlier_request = record.pending.consent.request.clone();
 
@@ -46,7 +46,8 @@ pub fn open(
     if consent::review(scope.with(&service), (target, observation), actions, record) {
         opening = draft(scope, record)?;
     }
-    opening.applied = Applied { withheld, earlier_settings, earlier_request, ..opening.applied };
+    opening.applied =
+        Applied { skipped_rollbacks, earlier_settings, earlier_request, ..opening.applied };
 
     let scope = scope.with(&service);
     review_checks(scope, &mut opening.plan, record)?;

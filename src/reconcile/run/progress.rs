@@ -195,9 +195,9 @@ impl Stage {
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         evidence::collect_from_failed(scope, &plan.observation, applied);
-        let Consequences { failure, withheld, open, data_stays } =
+        let Consequences { failure, skipped_rollbacks, open, data_stays } =
             failure::find(scope, plan, record, applied)?;
-        applied.withheld.extend(withheld);
+        applied.skipped_rollbacks.extend(skipped_rollbacks);
         (applied.open, applied.data_stays) = (open, data_stays);
         if let Some(failure) = failure {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));

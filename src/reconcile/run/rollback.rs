@@ -9,11 +9,11 @@ use super::applied::Applied;
 use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
+use super::skipped_rollback::not_rolled_back;
 use super::snapshots::snapshot_need::names;
 use super::targets::Target;
 use super::ties::demands_rollback;
 use super::verify::failure::Failure;
-use super::withheld::not_rolled_back;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::snapshots::writers::Stays;
 use crate::decide::timing::backoff::CHANGE;
@@ -174,8 +174,8 @@ impl Reversal {
         report.undecided.append(&mut inner.undecided);
         match self {
             Reversal::Back(failure) => {
-                applied.withheld.retain(|key, _| !report.undecided.contains_key(key));
-                for (key, why) in &applied.withheld {
+                applied.skipped_rollbacks.retain(|key, _| !report.undecided.contains_key(key));
+                for (key, why) in &applied.skipped_rollbacks {
                     report.notes.push(not_rolled_back(&report.name, record, key, why));
                 }
                 conclude(failure, inner, record, report)

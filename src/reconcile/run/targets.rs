@@ -355,7 +355,7 @@ impl Target {
 
     /// Returns true if any part of the target waits.
     pub fn has_waits(&self) -> bool {
-        self.fallback.is_some() || self.decision.withheld_images().next().is_some()
+        self.fallback.is_some() || self.decision.deferred_images().next().is_some()
     }
 
     /// The stacks from which containers are created: with the fallback in place, if there is one.

@@ -180,7 +180,7 @@ const RUN_ROWS: &[&[&str]] = &[
     &["plan", "applied"],
     &["ports"],
     &["targets"],
-    &["check", "pause", "ties", "withheld"],
+    &["check", "pause", "ties", "skipped_rollback"],
     &["scope"],
 ];
 

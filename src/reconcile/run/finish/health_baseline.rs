@@ -42,7 +42,7 @@ pub fn find_failing(
             |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
         if let Some((problem, why)) = kept_failure(scope, container, &mut record.pending.baseline)?
         {
-            applied.withheld.insert(key.clone(), why);
+            applied.skipped_rollbacks.insert(key.clone(), why);
             applied.verdicts.insert(key, Verdict::Bad(problem));
         } else if loops.iter().all(|it| it.id != container.id) {
             continue;

@@ -10,8 +10,8 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::change::evidence;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::skipped_rollback::{command, not_rolled_back};
 use crate::reconcile::run::targets::{Target, waits};
-use crate::reconcile::run::withheld::{command, not_rolled_back};
 use crate::reconcile::verify::Verdict;
 use crate::state::{OrderStage, Record};
 
@@ -28,7 +28,7 @@ pub fn record(
     plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
     evidence::collect_from_failed(scope, &plan.observation, applied);
     let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
-    let failure = explain_withheld(scope, record, applied, root, report);
+    let failure = explain_skipped_rollbacks(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
     let decision = pending::effective_versions(scope, plan, applied);
@@ -49,24 +49,24 @@ pub fn record(
 
 /// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
 /// goes into its problem, which is returned.
-fn explain_withheld(
+fn explain_skipped_rollbacks(
     scope: RunScope<'_>,
     record: &Record,
     applied: &Applied,
     root: Option<(ServiceKey, Problem)>,
     report: &mut ServiceReport,
 ) -> Option<Problem> {
-    let mut withheld = applied.withheld.clone();
+    let mut skipped_rollbacks = applied.skipped_rollbacks.clone();
     let root = root.map(|(key, mut problem)| {
         let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
-        if let Some(why) = withheld.remove(&key).or(earlier) {
+        if let Some(why) = skipped_rollbacks.remove(&key).or(earlier) {
             problem.message = format!("{}; not rolled back, because {why}", problem.message);
             problem.resolution =
                 format!("{}; {}", problem.resolution, command(scope.name(), record, &key));
         }
         problem
     });
-    for (key, why) in withheld {
+    for (key, why) in skipped_rollbacks {
         let note = not_rolled_back(scope.name(), record, &key, &why);
         if matches!(applied.verdicts.get(&key), Some(Verdict::Undecided(_))) {
             report.undecided.insert(key, note.clone());

@@ -66,7 +66,7 @@ pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
 }
 
 fn keeps_image(decision: &Decision, key: &ServiceKey) -> bool {
-    decision.withheld_images().any(|(other, why)| other == key && why.is_failure())
+    decision.deferred_images().any(|(other, why)| other == key && why.is_failure())
 }
 
 /// The last failure of a moved tag, as if it had come with the definition of the `release`.

@@ -89,7 +89,7 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
         }
         (Some(_), None) => false,
         (None, Some(_)) => true,
-        (None, None) => decision.withheld_images().any(|(key, _)| *key == change.key),
+        (None, None) => decision.deferred_images().any(|(key, _)| *key == change.key),
     };
     let mut parts = Vec::new();
     for PendingChange { key, target, .. } in new.pending.changes.iter().filter(is_new) {

@@ -47,7 +47,7 @@ pub fn store(
         tried: &applied.tried,
         verdicts: &verdicts_of_planned(actions, applied),
         open: &applied.open,
-        withheld: &applied.withheld,
+        skipped_rollbacks: &applied.skipped_rollbacks,
         observation,
         commit: &scope.cx.target.id,
         arrived: !target.has_waits()
@@ -61,7 +61,7 @@ pub fn store(
     log_left_down(scope, old, &new);
     // A service that is at rest on the target has its settings, also while no window is open.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
-        && decision.withheld_images().next().is_none()
+        && decision.deferred_images().next().is_none()
         && applied.tried.is_empty()
         && unmoved.0.is_empty();
     if deployment.arrived && new.attempts.is_empty()

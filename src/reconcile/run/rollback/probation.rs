@@ -23,8 +23,8 @@ use crate::reconcile::observe::health::checks::overlook;
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::preflight::vanished;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::reconcile::run::ties::{self, Versions};
-use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::stacks::model::Model;
 use crate::stacks::model::network::hosts::HostNames;
@@ -45,21 +45,24 @@ struct Review<'a> {
 
 /// Sets the record back to the earlier release if a change on probation has failed, and stores it
 /// unless the run is a preview. Returns the failures that are not rolled back.
-pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Problem> {
-    let (now, verify, mut withheld) = (scope.now(), scope.service.verify, Withheld::new());
+pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbacks, Problem> {
+    let (now, verify, mut skipped_rollbacks) =
+        (scope.now(), scope.service.verify, SkippedRollbacks::new());
     let probation = record.probation.as_ref().filter(|probation| now < probation.until);
-    let Some(probation) = probation.filter(|_| !scope.is_rollback()) else { return Ok(withheld) };
+    let Some(probation) = probation.filter(|_| !scope.is_rollback()) else {
+        return Ok(skipped_rollbacks);
+    };
     let [length, timeout] = [verify.probation, verify.timeout]
         .map(|time| TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX));
     let changed = probation.until.checked_sub_signed(length).unwrap_or(DateTime::UNIX_EPOCH);
     if changed > now {
         // The clock was set back, so events before and after the change look alike.
-        return Ok(withheld);
+        return Ok(skipped_rollbacks);
     }
     let times = ChangeTimes { changed, well_since: Some(changed), timeout };
     let review = Review { scope, record, probation, times };
     let mut baseline = record.pending.baseline.clone();
-    let mut faults = review.find_faults(&mut baseline, &mut withheld)?;
+    let mut faults = review.find_faults(&mut baseline, &mut skipped_rollbacks)?;
     // Read even without a fault, so that a broken file is logged before it is needed.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
@@ -73,14 +76,14 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
         let running = record.service(key).filter(|_| *cause != Cause::Exited);
         let ids = running.into_iter().flat_map(|release| &release.containers);
         baseline.failed.extend(ids.map(|id| (id.clone(), why.clone())));
-        withheld.insert(key.clone(), why);
+        skipped_rollbacks.insert(key.clone(), why);
         false
     });
     let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else {
         record.pending.baseline = baseline;
-        return Ok(withheld);
+        return Ok(skipped_rollbacks);
     };
-    *record = review.go_back(&faults, earlier, &mut withheld)?;
+    *record = review.go_back(&faults, earlier, &mut skipped_rollbacks)?;
     record.pending.baseline = baseline;
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
@@ -88,16 +91,16 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<Withheld, Prob
     if let Some(lock) = scope.lock {
         scope.cx.state.store(lock, record)?;
     }
-    Ok(withheld)
+    Ok(skipped_rollbacks)
 }
 
 impl Review<'_> {
     /// Finds the compose services of which a recorded container failed by itself. Adds those that a
-    /// neighbour excuses to `withheld`, and their exits to the `baseline`.
+    /// neighbour excuses to `skipped_rollbacks`, and their exits to the `baseline`.
     fn find_faults(
         &self,
         baseline: &mut HealthBaseline,
-        withheld: &mut Withheld,
+        skipped_rollbacks: &mut SkippedRollbacks,
     ) -> Result<Faults, Problem> {
         let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
         let torn = torn_files::by_container(&self.scope.cx.state);
@@ -116,8 +119,10 @@ impl Review<'_> {
                 {
                     overlook(&baseline.checks, &key, &mut seen);
                     let mut log = self.exits(&key, &seen)?;
-                    if let Some(fault) = self.fault(&container, &seen, &mut log, withheld)? {
-                        withheld.remove(&key);
+                    if let Some(fault) =
+                        self.fault(&container, &seen, &mut log, skipped_rollbacks)?
+                    {
+                        skipped_rollbacks.remove(&key);
                         faults.entry(key).or_insert(fault);
                     }
                     if !log.exits.is_empty() || log.restarts > 0 {
@@ -177,7 +182,7 @@ impl Review<'_> {
         container: &Container,
         seen: &Inspected,
         log: &mut ExitLog,
-        withheld: &mut Withheld,
+        skipped_rollbacks: &mut SkippedRollbacks,
     ) -> Result<Option<(Cause, String)>, Problem> {
         let (clients, now, key) = (self.scope.cx.clients, self.scope.now(), container.key());
         let Inspected { restart_count: times, exit_code, .. } = *seen;
@@ -198,7 +203,8 @@ impl Review<'_> {
             if has_exited {
                 log.excuse_end(started..ended);
             }
-            withheld.insert(key, format!("{} has vanished from this host", path.display()));
+            skipped_rollbacks
+                .insert(key, format!("{} has vanished from this host", path.display()));
             return Ok(None);
         }
         let neighbours = self.neighbours(&key, seen)?;
@@ -226,7 +232,7 @@ impl Review<'_> {
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
             return Ok(Some((cause, message)));
         }
-        withheld.extend(by.map(|by| (key, format!("{by} was down or had just started"))));
+        skipped_rollbacks.extend(by.map(|by| (key, format!("{by} was down or had just started"))));
         Ok(None)
     }
 
@@ -315,7 +321,7 @@ impl Review<'_> {
         &self,
         faults: &Faults,
         earlier: &Release,
-        withheld: &mut Withheld,
+        skipped_rollbacks: &mut SkippedRollbacks,
     ) -> Result<Record, Problem> {
         let containers = self.scope.cx.clients.engine()?.all_compose_containers()?;
         let keys = self.record.services().chain(earlier.services()).map(|(key, _)| key);
@@ -335,7 +341,7 @@ impl Review<'_> {
         let failed = faults.keys().cloned().collect();
         let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
         let (kept, mut record) = (kept(&failed, &all), self.record.clone());
-        withheld.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
+        skipped_rollbacks.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
         let now = self.scope.now();
         for Versions { key, new, .. } in versions {
             let fault = faults.get_key_value(&key).or(faults.first_key_value());

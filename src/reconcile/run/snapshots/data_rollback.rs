@@ -16,7 +16,7 @@ use crate::events;
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::withheld::hindrance;
+use crate::reconcile::run::skipped_rollback::hindrance;
 use crate::reconcile::snapshots::members::is_of_release;
 use crate::reconcile::snapshots::neighbours::takes_calls;
 use crate::reconcile::snapshots::traffic::may_listen;

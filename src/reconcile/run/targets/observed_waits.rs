@@ -40,7 +40,7 @@ impl Target {
 
         // Nobody is asked to approve an image that has failed.
         let decision = self.decision_for(scope, record, observation);
-        let failed = decision.withheld_images().filter(|(_, why)| why.is_failure());
+        let failed = decision.deferred_images().filter(|(_, why)| why.is_failure());
         let images = &mut observation.observed.images;
         unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
         let exempt = self.exempt(scope, record, &decision)?;

@@ -18,10 +18,10 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::reconcile::run::snapshots::data_rollback;
 use crate::reconcile::run::snapshots::data_rollback::{Change, DataRollback, Served};
 use crate::reconcile::run::ties::{self, Versions};
-use crate::reconcile::run::withheld::{Withheld, hindrance};
 use crate::state::Record;
 
 /// A change that was cut off this often counts as failed.
@@ -46,7 +46,7 @@ pub struct Consequences {
     /// The change to roll back.
     pub failure: Option<Failure>,
     /// The changes that stay in place although they are not good.
-    pub withheld: Withheld,
+    pub skipped_rollbacks: SkippedRollbacks,
     /// The compose services whose change the next run judges.
     pub open: BTreeSet<ServiceKey>,
     /// The reason why the data of a failed change stays.
@@ -77,12 +77,12 @@ pub fn find(
     if data.stays.is_none() {
         run.restorable.clone_from(&data.users);
     }
-    let Ruling { culprits, companions, with_data, withheld, open } = failure::find(&run);
+    let Ruling { culprits, companions, with_data, skipped_rollbacks, open } = failure::find(&run);
     failed.retain(|key, _| culprits.contains(key));
     let data_stays = data.stays.clone();
     let failure =
         (!failed.is_empty()).then_some(Failure { culprits: failed, companions, with_data, data });
-    Ok(Consequences { failure, withheld, open, data_stays })
+    Ok(Consequences { failure, skipped_rollbacks, open, data_stays })
 }
 
 /// Selects the `failed` compose services that only a check speaks against.
@@ -112,8 +112,13 @@ fn served(
 
 /// The compose services without a verdict. That includes a change whose containers somebody else has
 /// replaced, as compose by hand may: the next run judges those.
-fn undecided(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Withheld {
-    let mut all: Withheld =
+fn undecided(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> SkippedRollbacks {
+    let mut all: SkippedRollbacks =
         applied.undecided().map(|(key, why)| (key.clone(), why.clone())).into_map();
     for (key, problem) in applied.failed().into_iter().filter(|_| !scope.is_rollback()) {
         if problem.cause.blame() == Blame::Disturbed

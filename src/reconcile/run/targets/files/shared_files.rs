@@ -7,7 +7,7 @@ use crate::decide::effective_version::{SharedFile, WaitList, Waiter, Why};
 use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::withheld::hindrance;
+use crate::reconcile::run::skipped_rollback::hindrance;
 use crate::stacks::source::path_owners::{FailedFile, failed_files, overlaps};
 use crate::stacks::stack::Stacks;
 use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};

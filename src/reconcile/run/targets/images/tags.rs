@@ -93,7 +93,7 @@ pub fn moved_by_others<'o>(
 /// The id of the release's image, by each reference whose compose services all wait. If one of them goes
 /// ahead, the newer image wins.
 fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
-    let keeping = BTreeSet::from_iter(target.decision.withheld_images().map(|(key, _)| key));
+    let keeping = BTreeSet::from_iter(target.decision.deferred_images().map(|(key, _)| key));
     let mut staying = BTreeMap::new();
     let mut following = BTreeSet::new();
     for (key, declared) in target.effective().services() {

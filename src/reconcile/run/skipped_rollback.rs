@@ -10,7 +10,7 @@ use crate::decide::plan::ServiceKey;
 use crate::state::Record;
 
 /// The compose services that are not rolled back, each with the reason.
-pub type Withheld = BTreeMap<ServiceKey, String>;
+pub type SkippedRollbacks = BTreeMap<ServiceKey, String>;
 
 /// The reason why a compose service may not go back, if there is one. By default it stays if a
 /// `one_shot` has completed in the change: the old release might not read what that has migrated.
