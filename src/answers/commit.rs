@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::service::{ComposeAnswer, ServiceAnswers};
 use crate::decide::answers::{AgainstGit, CommitResult, Health, WaitsFor};
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::repository::head::{Duty, Head, Unnamed};
@@ -292,7 +292,7 @@ fn lack_of(
 
 /// A consent may do harm, so it is never offered without the cause.
 fn refusal(service: &ServiceAnswers, answer: &ComposeAnswer<'_>) -> String {
-    let (name, accept) = (&service.name, WayOn::Accept.command(&service.name));
+    let (name, accept) = (&service.name, NextCommand::Accept.command(&service.name));
     let cause = service.refusal_of(answer.key).map_or("it is not as git declares", String::as_str);
     format!("{} is refused: {cause}; read `renew why {name}` before {accept}", answer.name_in(name))
 }

@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::common::audit::Actor;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::signals::Signals;
-use super::common::{load, verb, way_on};
+use super::common::{load, next_command, verb};
 use crate::config::ConfigFile;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Danger, DangerKind};
-use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile::{self, Accepted};
 use crate::secrets::hide;
@@ -98,7 +98,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         lines.extend(has_any.then(|| "The next `renew sync` makes the change.".to_owned()));
         lines
     });
-    let code = way_on::name_others(file, args, WayOn::Accept, code);
+    let code = next_command::name_others(file, args, NextCommand::Accept, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

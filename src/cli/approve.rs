@@ -6,9 +6,9 @@ use serde_json::Value;
 use super::common::audit::Actor;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::signals::Signals;
-use super::common::{load, verb, way_on};
+use super::common::{load, next_command, verb};
 use crate::config::ConfigFile;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::problem::Problem;
 use crate::reconcile;
 use crate::state::record::approvals::ApprovalRequest;
@@ -66,7 +66,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             .map(|it| format!("The next run makes the change, or `renew sync {}` now.", it.name));
         summary(all).into_iter().chain(next).collect()
     });
-    let code = way_on::name_others(file, args, WayOn::Approve, code);
+    let code = next_command::name_others(file, args, NextCommand::Approve, code);
     Ok(signals.exit_code().unwrap_or(code))
 }
 

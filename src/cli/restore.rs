@@ -5,7 +5,7 @@ use super::common::clients::clients;
 use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
 use crate::config::ConfigFile;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::reconcile;
 use crate::status::time::{ago, minute};
 use crate::sys::threads::stop::Stop;
@@ -59,8 +59,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
             order.release
         );
         audit::record(config, "restore", name, &text);
-        let hold =
-            order.hold.map(|_| format!(", and held there until {}", WayOn::Follow.command(name)));
+        let hold = order
+            .hold
+            .map(|_| format!(", and held there until {}", NextCommand::Follow.command(name)));
         Ok(format!("back {text}{}", hold.unwrap_or_default()))
     })
 }

@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::common::audit::Actor;
 use super::common::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
 use super::common::load::UsableConfig;
-use super::common::{load, verb, way_on};
+use super::common::{load, next_command, verb};
 use super::pause::change_pauses;
 use crate::config::ConfigFile;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::problem::Problem;
 use crate::state::pause;
 use crate::sys::time::clock::{Clock, SystemClock};
@@ -54,7 +54,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
     let resumed = change_pauses(file, |usable| resume(usable, choice, Actor::Local));
     let code = verb::answer(args, resumed, describe);
-    Ok(way_on::name_others(file, args, WayOn::Resume, code))
+    Ok(next_command::name_others(file, args, NextCommand::Resume, code))
 }
 
 /// Carries the command out for an operator of the fleet.

@@ -6,7 +6,7 @@ use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
 use super::printing::untrusted_text::one_line;
 use crate::config::ConfigFile;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::reconcile;
 use crate::stacks::source::target::short;
 use crate::state::DataCopy;
@@ -75,7 +75,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         audit::record(config, "rollback", name, &format!("to release {id} ({commit}){data}"));
         Ok(format!(
             "back to release {id} ({commit}){data}, and held there until {}",
-            WayOn::Follow.command(name)
+            NextCommand::Follow.command(name)
         ))
     })
 }

@@ -2,7 +2,7 @@
 
 use super::effective_version::Why;
 use super::named::named_enum;
-use super::way_on::WayOn;
+use super::next_command::NextCommand;
 
 named_enum! {
     /// A compose service against the newest commit. Of several, the first one stands for all.
@@ -198,10 +198,12 @@ impl WaitsFor {
     /// Continues the words "waits for", for a `service` of this name.
     pub fn words(self, service: &str) -> String {
         let words = match self {
-            WaitsFor::Accept => return WayOn::Accept.command(service),
-            WaitsFor::Follow => return WayOn::Follow.command(service),
-            WaitsFor::Resume => return WayOn::Resume.command(service),
-            WaitsFor::Approval => return format!("approval ({})", WayOn::Approve.command(service)),
+            WaitsFor::Accept => return NextCommand::Accept.command(service),
+            WaitsFor::Follow => return NextCommand::Follow.command(service),
+            WaitsFor::Resume => return NextCommand::Resume.command(service),
+            WaitsFor::Approval => {
+                return format!("approval ({})", NextCommand::Approve.command(service));
+            }
             WaitsFor::Build => "a build by hand",
             WaitsFor::Recreate => "a recreate by hand, as `recreate_on` says",
             WaitsFor::Mode => "a `mode` that applies changes",

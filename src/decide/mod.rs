@@ -10,6 +10,7 @@ pub mod gate;
 pub mod handover;
 pub(crate) mod named;
 pub(crate) mod needs;
+pub(crate) mod next_command;
 pub mod outcome;
 pub mod plan;
 pub mod quarantine;
@@ -22,6 +23,5 @@ pub(crate) mod timing;
 pub(crate) mod verdict;
 pub(crate) mod version;
 pub mod waves;
-pub(crate) mod way_on;
 
 pub use timing::{backoff, debounce, schedule, scheduler, supervisor, window};

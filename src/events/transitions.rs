@@ -13,9 +13,9 @@ use super::event::{Event, RunEvent};
 use super::line::{Audience, EventLine, EventName};
 use super::title::{self, Deed, Ending};
 use crate::config::Config;
+use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
-use crate::decide::way_on::WayOn;
 use crate::events::EventLevel;
 use crate::problem::{Cause, Owner, Problem};
 use crate::secrets::hide;
@@ -201,7 +201,7 @@ impl<'a> News<'a> {
         line.title = deed.map(|it| hide(&it.title(run.service)) + caveat);
         if matches!(deed, Some(Deed::WentBack { is_held: true, .. })) {
             line.resolution =
-                format!("push a fix, and then run {}", WayOn::Follow.command(run.service));
+                format!("push a fix, and then run {}", NextCommand::Follow.command(run.service));
         }
     }
 
@@ -444,7 +444,8 @@ fn polish(line: &mut EventLine) {
         line.title = line.title.take().or(title.map(str::to_owned));
         return;
     };
-    for way in WayOn::ALL.iter().filter(|way| line.resolution.contains(&way.command(service))) {
+    for way in NextCommand::ALL.iter().filter(|way| line.resolution.contains(&way.command(service)))
+    {
         line.msg = way.leave_out(&line.msg, service);
     }
 }

@@ -14,7 +14,7 @@ use std::ops::Deref;
 
 use super::attention::Attention;
 use super::host::HostStatus;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::problem::{Cause, Owner, Problem};
 use circumstances::Circumstances;
 use kinds::{Finder, Row, TABLE};
@@ -28,7 +28,7 @@ pub(crate) struct Condition {
     pub kind: Kind,
     pub urgency: Urgency,
     /// The command that its remedy gives, if that is one of the five.
-    pub way_on: Option<WayOn>,
+    pub next_command: Option<NextCommand>,
     /// Its subject, its start, its description and its remedy.
     pub words: Attention,
 }
@@ -71,7 +71,12 @@ impl Conditions {
     fn add(&mut self, row: &Row, found: impl IntoIterator<Item = Attention>) {
         for words in found {
             let urgency = if words.meanwhile.is_some() { Urgency::CanWait } else { row.urgency };
-            self.0.push(Condition { kind: row.kind, urgency, way_on: row.way_on, words });
+            self.0.push(Condition {
+                kind: row.kind,
+                urgency,
+                next_command: row.next_command,
+                words,
+            });
         }
     }
 
@@ -89,7 +94,7 @@ impl Conditions {
         for service in status.services.iter().filter(|it| it.answers.is_deploying()) {
             let name = &service.name;
             for condition in self.0.iter_mut().filter(|it| it.is_about(name)) {
-                condition.way_on = None;
+                condition.next_command = None;
                 condition.words.resolution =
                     format!("a run is at work; `renew wait {name}` follows it");
             }
@@ -131,11 +136,11 @@ impl Conditions {
         unmanaged.filter(|it| Cause::from_key(&it.reason) == Cause::NoEffect)
     }
 
-    /// Words a `text` that a view shows beside the conditions, without the ways on that their remedies give.
+    /// Words a `text` that a view shows beside the conditions, without the next commands that their remedies give.
     pub fn beside(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for condition in self.0.iter().filter(|it| it.urgency != Urgency::Intended) {
-            if let Some((way, name)) = condition.way_on.zip(condition.service.as_ref())
+            if let Some((way, name)) = condition.next_command.zip(condition.service.as_ref())
                 && text.contains(name)
                 && condition.resolution.contains(way.command(name).trim_end_matches('`'))
             {

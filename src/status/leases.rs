@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::attention::Attention;
 use crate::config::{SELF_LEASE, way_forward};
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::state::StateDir;
 use crate::state::leases::{self, Journal, SlotEntry};
 
@@ -62,7 +62,11 @@ fn describe(
         (None, Some(why)) => (
             "kept",
             format!("this host keeps {slot} to stop the other hosts, because {why}"),
-            format!("{}, or run {}; {unlock}", way_forward(name), WayOn::Retry.command(subject)),
+            format!(
+                "{}, or run {}; {unlock}",
+                way_forward(name),
+                NextCommand::Retry.command(subject)
+            ),
         ),
         (None, None) => (
             if granted { "held" } else { "requested" },

@@ -8,9 +8,9 @@ use crate::cli::history::images;
 use crate::cli::printing::group::Explained;
 use crate::cli::printing::screen::Screen;
 use crate::cli::printing::{last_output, releases, untrusted_text};
+use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::Reason;
-use crate::decide::way_on::WayOn;
 use crate::problem::Cause;
 use crate::reconcile::pause_in_words;
 use crate::stacks::source::target::short;
@@ -230,7 +230,7 @@ fn push_failure(
             (None, Some(until)) => format!("  {member} is tried again from {} on", minute(until)),
             (None, None) if is_advised || advises => format!("  {member} is quarantined"),
             (None, None) => {
-                let retry = WayOn::Retry.command(name);
+                let retry = NextCommand::Retry.command(name);
                 format!("  {member} is quarantined until a new version or {retry}")
             }
         });

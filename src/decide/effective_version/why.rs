@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{StopTool, Wait};
-use crate::decide::way_on::WayOn;
 
 /// One reason. Of two with the same effect, the user sees the one that is listed first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,7 +114,7 @@ impl fmt::Display for Why {
                 out,
                 "waits for {compose_service} of {service}, which failed with {path}; pushing a \
                  fix or {} lifts it",
-                WayOn::Retry.command(service)
+                NextCommand::Retry.command(service)
             ),
             Why::Rename(project) => write!(out, "project {project} may take its place"),
             Why::SharedFile(SharedFile { service, compose_service, path }) => {

@@ -18,7 +18,7 @@ use super::judge::action_for;
 use super::stop_tool::StopTool;
 use super::types::{Desired, Memory, Observed};
 use super::waits::at_rest;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 
 /// Refuses the actions that cause an unaccepted danger. For an accepted change of a network, either
 /// all compose services on it are recreated or none.
@@ -150,7 +150,7 @@ fn resolution(dangers: &[&Danger], service: &str) -> String {
     ways.dedup();
     let ways = ways.join("; ");
     match dangers.iter().any(|danger| danger.kind != DangerKind::NotAllowed) {
-        true => format!("; {ways}, then {}", WayOn::Accept.command(service)),
+        true => format!("; {ways}, then {}", NextCommand::Accept.command(service)),
         false => format!("; {ways}"),
     }
 }

@@ -10,7 +10,7 @@ use super::key::ServiceKey;
 use super::mounts::MountSource;
 use super::policy::FilesAction;
 use super::types::{Desired, Memory, Observed};
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 
 /// The reason why a compose service does not follow git, with a description for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,7 +165,7 @@ fn with_resolution(wait: &Wait, service: &str) -> String {
     if let Wait::Quarantine(description) = wait {
         return format!(
             "{description}; pushing a fix or {} lifts it",
-            WayOn::Retry.command(service)
+            NextCommand::Retry.command(service)
         );
     }
     wait.description().to_owned()

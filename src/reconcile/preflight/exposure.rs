@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use crate::config::checks::risks::Sensitive;
 use crate::decide::closure::closure;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Desired, ServiceKey, exposing};
-use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::stacks::model::Model;
@@ -104,7 +104,7 @@ pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) 
             .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
         let message = format!("{} is refused: {}", key.service, danger.description);
         let resolution =
-            format!("{}, then {}", danger.way_out, WayOn::Accept.command(&desired.service));
+            format!("{}, then {}", danger.way_out, NextCommand::Accept.command(&desired.service));
         let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, resolution);
         (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
     })

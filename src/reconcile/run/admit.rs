@@ -42,7 +42,7 @@ pub struct Admission {
     taker: TakerWait,
 }
 
-/// The way on from the step.
+/// The next command from the step.
 pub enum Course {
     /// The run takes the actions that have no veto.
     Ahead,

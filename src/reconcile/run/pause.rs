@@ -4,8 +4,8 @@ use chrono::Local;
 
 use crate::config::Service;
 use crate::config::discover::name_of;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
-use crate::decide::way_on::WayOn;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::report::{Outcome, ServiceReport};
@@ -38,9 +38,10 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
         });
         report.actions.extend(actions);
     }
-    report
-        .notes
-        .push(format!("{name} is paused {description}; {} ends it", WayOn::Resume.command(&owner)));
+    report.notes.push(format!(
+        "{name} is paused {description}; {} ends it",
+        NextCommand::Resume.command(&owner)
+    ));
     Ok(Some(report))
 }
 

@@ -14,10 +14,10 @@ use super::snapshots::snapshot_need::names;
 use super::targets::Target;
 use super::ties::demands_rollback;
 use super::verify::failure::Failure;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::snapshots::writers::Stays;
 use crate::decide::timing::backoff::CHANGE;
-use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble, ask_for_output};
 use crate::reconcile::moved_data::moves;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
@@ -206,7 +206,7 @@ fn conclude(
         let cause = if impossible { Cause::RollbackImpossible } else { Cause::RollbackFailed };
         let retry = format!(
             "if the cause lay outside, {} tries the new version again",
-            WayOn::Retry.command(&report.name)
+            NextCommand::Retry.command(&report.name)
         );
         report.error =
             Some(Problem::engine(cause, message, format!("{}; {retry}", problem.resolution)));
@@ -233,7 +233,7 @@ fn conclude(
         error.resolution = format!(
             "{}, or {} tries this one again; {}",
             way_to_mend(record, failure.culprits.keys()),
-            WayOn::Retry.command(name),
+            NextCommand::Retry.command(name),
             ask_for_output(name)
         );
     }

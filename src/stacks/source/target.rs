@@ -14,7 +14,7 @@ use super::repository::Repository;
 use super::validate::{CheckedListing, check_commit};
 use crate::clients::Clients;
 use crate::config::{Config, FILE_BYTES_MAX};
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::state::StateDir;
@@ -299,7 +299,7 @@ fn moved_back_after_restore(
     );
     let resolution = format!(
         "push the lost commits again; or {} lets all services follow the branch as it is",
-        WayOn::Accept.command(&service)
+        NextCommand::Accept.command(&service)
     );
     Ok(Some(Problem::new(Trouble::Refused, Cause::BranchMovedBack, message, resolution)))
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::ServiceKey;
-use crate::decide::way_on::WayOn;
 
 /// The approvals in a record.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -76,7 +76,7 @@ impl Approvals {
 impl ApprovalRequest {
     /// The command that grants it, in backquotes.
     pub(crate) fn command(&self, service: &str) -> String {
-        WayOn::Approve.command(&format!("{service} {}", self.id))
+        NextCommand::Approve.command(&format!("{service} {}", self.id))
     }
 
     /// The ways to grant it.
@@ -87,7 +87,8 @@ impl ApprovalRequest {
                 self.id
             )
         });
-        WayOn::Approve.advice(&format!("{service} {}", self.id)) + &by_commit.unwrap_or_default()
+        NextCommand::Approve.advice(&format!("{service} {}", self.id))
+            + &by_commit.unwrap_or_default()
     }
 }
 

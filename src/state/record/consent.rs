@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Reason};
-use crate::decide::way_on::WayOn;
 
 /// The part of a record about `accepted` in `x-renew`, and about consents that were used.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ impl ConsentRequest {
 
     /// The ways to grant it.
     pub fn advice(&self, service: &str) -> String {
-        format!("{}; {}", WayOn::Accept.advice(service), self.other_way())
+        format!("{}; {}", NextCommand::Accept.advice(service), self.other_way())
     }
 
     /// The same below a table of `actions`, in which a refusal names the command already.

@@ -3,9 +3,9 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::ServiceKey;
 use crate::decide::timing::backoff::HEAL;
-use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::state::history::StoredProblem;
 
@@ -151,7 +151,7 @@ impl Delay {
         let (what, until) = (&self.name, self.until.format("%Y-%m-%d %H:%M:%S UTC"));
         format!(
             "{what} is tried again from {until} on; {} tries it now",
-            WayOn::Retry.command(service)
+            NextCommand::Retry.command(service)
         )
     }
 }

@@ -2,7 +2,7 @@
 
 use super::circumstances::Circumstances;
 use super::{of_containers, of_host, of_runs, of_stacks};
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
 use Finder::{Host, Parts, Service, Stored};
@@ -42,12 +42,12 @@ pub(super) struct Row {
     pub kind: Kind,
     pub urgency: Urgency,
     pub finder: Finder,
-    pub way_on: Option<WayOn>,
+    pub next_command: Option<NextCommand>,
 }
 
-/// Declares [`Kind`] and [`TABLE`] from rows of a kind, its urgency, its finder and perhaps its way on.
+/// Declares [`Kind`] and [`TABLE`] from rows of a kind, its urgency, its finder and perhaps its next command.
 macro_rules! kinds {
-    ($($kind:ident: $urgency:ident, $finder:expr $(, $way_on:ident)?;)+) => {
+    ($($kind:ident: $urgency:ident, $finder:expr $(, $next_command:ident)?;)+) => {
         /// The kind of a condition. The public `reason` can be finer, such as the cause of a failure.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub(crate) enum Kind { $($kind,)+ }
@@ -56,7 +56,7 @@ macro_rules! kinds {
             kind: Kind::$kind,
             urgency: Urgency::$urgency,
             finder: $finder,
-            way_on: [$(Some(WayOn::$way_on),)? None][0],
+            next_command: [$(Some(NextCommand::$next_command),)? None][0],
         },)+];
     };
 }

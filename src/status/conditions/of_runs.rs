@@ -5,9 +5,9 @@ use chrono::{DateTime, Local, Utc};
 use super::circumstances::Circumstances;
 use super::of_containers::is_known_to_run;
 use crate::decide::answers::WaitsFor;
+use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Reason, ServiceKey};
-use crate::decide::way_on::WayOn;
 use crate::problem::Cause;
 use crate::state::StoredKey::Known;
 use crate::state::history::{RunStatus, Sighting};
@@ -22,7 +22,8 @@ pub(super) fn overdue(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
 pub(super) fn held(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     let hold = service.record.hold.as_ref()?;
     let message = format!("held on release {}", hold.release);
-    let resolution = format!("push a fix first; then {}", WayOn::Follow.advice(&service.name));
+    let resolution =
+        format!("push a fix first; then {}", NextCommand::Follow.advice(&service.name));
     Some(service.attention("held", message, resolution).began(hold.since))
 }
 
@@ -30,7 +31,7 @@ pub(super) fn ordered(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
     let order = service.record.order.as_ref()?;
     let (state, advice) = match order.stage {
         OrderStage::Open => {
-            let follow = WayOn::Follow.command(&service.name);
+            let follow = NextCommand::Follow.command(&service.name);
             ("has not begun", format!(", unless {follow} calls it off"))
         }
         _ => ("is unfinished", String::new()),
@@ -78,7 +79,7 @@ pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
     if let Some(request) = &service.record.pending.consent.request {
         return refusal(service, request.describe(), request.advice(name));
     }
-    let accept = WayOn::Accept.command(name);
+    let accept = NextCommand::Accept.command(name);
     let resolution = format!("`renew plan` says why; {accept} lets the next run make it");
     refusal(service, "a change is refused".to_owned(), resolution)
 }
@@ -104,7 +105,7 @@ pub(super) fn build(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<At
 
 fn describe_pause(service: &ServiceStatus, pause: &Pause, length: &str) -> Attention {
     let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let resolution = WayOn::Resume.advice(&service.name);
+    let resolution = NextCommand::Resume.advice(&service.name);
     service.attention("paused", format!("paused {length}{why}"), resolution).began(pause.since)
 }
 

@@ -2,7 +2,7 @@
 
 use super::circumstances::Circumstances;
 use crate::config::checks::risks;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::problem::Cause;
 use crate::state::history::UncheckedImage;
 use crate::state::runs::compared::remove_orphan;
@@ -39,7 +39,7 @@ pub(super) fn made_otherwise(service: &ServiceStatus, _: &Circumstances<'_>) -> 
         let message = format!("{compose_service} was made {how}: not as git declares");
         let remedy = match service.is_own_stack() {
             true => "the update of this stack".to_owned(),
-            false => WayOn::Accept.command(&service.name),
+            false => NextCommand::Accept.command(&service.name),
         };
         let resolution = format!(
             "commit the settings that you want to keep; {remedy} recreates it as git declares"
@@ -81,7 +81,7 @@ pub(super) fn leftovers(stored: &ServiceStatus, _: &Circumstances<'_>) -> Vec<At
     for network in &service.left_networks {
         let message =
             format!("{network} differs from git, since a rollback could not take it back");
-        let accept = WayOn::Accept.command(&stored.name);
+        let accept = NextCommand::Accept.command(&stored.name);
         let resolution = format!("once nothing else is in its way, {accept} recreates it");
         warnings.push(stored.attention("network_differs", message, resolution));
     }

@@ -117,7 +117,7 @@ fn each_change_gives_its_conditions() {
         let found = Vec::from_iter(conditions.0.iter().map(|it| (it.kind, it.urgency)));
         assert_eq!(found, *expected, "case {index}");
         for condition in &conditions.0 {
-            let command = condition.way_on.map(|way| format!("`renew {way} shop"));
+            let command = condition.next_command.map(|way| format!("`renew {way} shop"));
             assert!(command.is_none_or(|it| condition.resolution.contains(&it)), "{condition:?}");
         }
     }

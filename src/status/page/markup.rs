@@ -7,7 +7,7 @@ use crate::status::conditions::{Condition, Conditions, Urgency};
 use crate::status::time::localize;
 use crate::text::sanitize::{one_line, short_id};
 
-/// Marks up the texts that stand beside the cards, which have the ways on.
+/// Marks up the texts that stand beside the cards, which have the next commands.
 #[derive(Clone, Copy)]
 pub(super) struct Aside<'a> {
     pub config: &'a Config,

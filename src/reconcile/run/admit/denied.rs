@@ -5,8 +5,8 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -87,7 +87,7 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
                  clone); or if git's content is meant, {} lets renew save the host's and replace it, so \
                  stop a database first",
                 shell_word(path),
-                WayOn::Accept.command(scope.name())
+                NextCommand::Accept.command(scope.name())
             ),
         );
     }

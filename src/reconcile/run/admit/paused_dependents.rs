@@ -1,7 +1,7 @@
 //! The obstacle of a paused service that shares a namespace: nothing would repair it. Changes nothing.
 
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Parent, Step};
-use crate::decide::way_on::WayOn;
 use crate::docker::engine::{Container, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::Blocked;
@@ -24,8 +24,10 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
                 {
                     let message =
                         format!("{name} shares a namespace of {}, and is paused", key.service);
-                    let resolution =
-                        format!("run {}, or stop its containers", WayOn::Resume.command(&name));
+                    let resolution = format!(
+                        "run {}, or stop its containers",
+                        NextCommand::Resume.command(&name)
+                    );
                     blocked.insert(
                         key.clone(),
                         Problem::engine(Cause::NotReached, message, resolution),

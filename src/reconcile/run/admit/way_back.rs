@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use super::{blocked, lease, pre_script, preflight};
 use crate::decide::needs::Keys;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::decide::snapshots::{DataTies, Role};
-use crate::decide::way_on::WayOn;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::observe::images::local_image::is_here;
@@ -68,8 +68,10 @@ pub fn check(
         let name = scope.name();
         why.message =
             format!("{} waits, and nothing has changed: {}", order.describe(), why.message);
-        why.resolution +=
-            &format!("; each run tries again, until {} calls it off", WayOn::Follow.command(name));
+        why.resolution += &format!(
+            "; each run tries again, until {} calls it off",
+            NextCommand::Follow.command(name)
+        );
         plan.vetoes.add(Source::WayBack, Extent::LeftOut, why);
     } else {
         notes.push(format!("the data stays: {}", why.message));

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::config::Service;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
-use crate::decide::way_on::WayOn;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -155,7 +155,7 @@ impl Wait {
                      if {} lifts a refusal",
                     self.writer.service,
                     self.taker.service,
-                    WayOn::Accept.command(scope.name())
+                    NextCommand::Accept.command(scope.name())
                 )
             }
             (Some(Reason::Orphan), _) => format!("{}: {remove}", resolution(Reason::Orphan)),

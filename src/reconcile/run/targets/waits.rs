@@ -7,9 +7,9 @@ use chrono::{DateTime, Utc};
 
 use super::difference;
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
 use crate::decide::quarantine::{self, Difference, Failures, Released, Rollback, ServiceTarget};
-use crate::decide::way_on::WayOn;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::images::local_image::is_here;
@@ -69,7 +69,7 @@ pub fn from_record(
 fn hold(scope: RunScope<'_>, record: &Record) -> Option<Why> {
     if let Some(Hold { release, since }) = &record.hold {
         let since = since.format("%Y-%m-%d %H:%M UTC");
-        let remedy = WayOn::Follow.advice(scope.name());
+        let remedy = NextCommand::Follow.advice(scope.name());
         return Some(Why::Hold(format!("held on release {release} since {since}; {remedy}")));
     }
     if let Some(new) = record.succession.as_ref().and_then(|it| it.stands_in_for.as_ref()) {
@@ -152,7 +152,7 @@ fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Why)> {
 /// The error of every run of `service` for as long as a failed target keeps a compose service
 /// waiting.
 pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Problem> {
-    let retry = WayOn::Retry.advice(service);
+    let retry = NextCommand::Retry.advice(service);
     let mut failed = Vec::new();
     for (ServiceKey { service: name, .. }, why) in decision.failures() {
         if let Why::Quarantine(what) = why {

@@ -1,4 +1,4 @@
-//! Whoever types one of the five ways on hears which of the others the service needs: from the sync that ends
+//! Whoever types one of the five commands hears which of the others the service needs: from the sync that ends
 //! `retry` and `follow`, and otherwise from here.
 
 use super::command::{Args, JSON};
@@ -6,12 +6,12 @@ use super::load;
 use crate::cli::printing::output;
 use crate::cli::printing::screen::Screen;
 use crate::config::ConfigFile;
-use crate::decide::way_on::WayOn;
+use crate::decide::next_command::NextCommand;
 use crate::status::HostScan;
 use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Follows up on the `typed` command, which has this exit `code`. Returns the exit code.
-pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: WayOn, code: u8) -> u8 {
+pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: NextCommand, code: u8) -> u8 {
     if code != 0 || args.has(JSON) {
         return code;
     }
@@ -19,9 +19,9 @@ pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: WayOn, code: u
     let host = HostScan::read(&usable.config, SystemClock::default().now(), None).overview();
     let mut lines = Vec::new();
     for name in &args.operands {
-        let others = host.conditions.about(name).filter_map(|it| it.way_on);
-        for way in others.filter(|way| *way != typed) {
-            lines.push(format!("  -> {name} {}: {}", way.standstill(), way.advice(name)));
+        let others = host.conditions.about(name).filter_map(|it| it.next_command);
+        for command in others.filter(|command| *command != typed) {
+            lines.push(format!("  -> {name} {}: {}", command.standstill(), command.advice(name)));
         }
     }
     output::print_text(&Screen::unwrapped_in_pipes().say(&lines), Vec::new())

@@ -4,7 +4,7 @@ use super::named::named_enum;
 
 named_enum! {
     /// A command that ends a standstill.
-    pub enum WayOn {
+    pub enum NextCommand {
         /// It ends a pause.
         Resume = "resume",
         /// It ends the hold of a rollback.
@@ -18,7 +18,7 @@ named_enum! {
     }
 }
 
-impl WayOn {
+impl NextCommand {
     /// The command in backquotes. Its `operands` begin with the name of a service.
     pub fn command(self, operands: &str) -> String {
         format!("`renew {self} {operands}`")
@@ -27,10 +27,10 @@ impl WayOn {
     /// The command, and what it does.
     pub fn advice(self, operands: &str) -> String {
         let effect = match self {
-            WayOn::Resume => "ends the pause",
-            WayOn::Follow => "lets it follow git again",
-            WayOn::Retry => "tries it again now",
-            WayOn::Approve | WayOn::Accept => "lets it go ahead",
+            NextCommand::Resume => "ends the pause",
+            NextCommand::Follow => "lets it follow git again",
+            NextCommand::Retry => "tries it again now",
+            NextCommand::Approve | NextCommand::Accept => "lets it go ahead",
         };
         format!("{} {effect}", self.command(operands))
     }
@@ -38,11 +38,11 @@ impl WayOn {
     /// Puts a plain word in place of the command for a `service`, for a view that gives it elsewhere.
     pub fn leave_out(self, text: &str, service: &str) -> String {
         let word = match self {
-            WayOn::Resume => "the end of its pause",
-            WayOn::Follow => "the end of its hold",
-            WayOn::Retry => "a retry",
-            WayOn::Approve => "approval",
-            WayOn::Accept => "consent",
+            NextCommand::Resume => "the end of its pause",
+            NextCommand::Follow => "the end of its hold",
+            NextCommand::Retry => "a retry",
+            NextCommand::Approve => "approval",
+            NextCommand::Accept => "consent",
         };
         let command = self.command(service);
         text.replace(&format!(" ({command})"), "").replace(&command, word)
@@ -51,11 +51,11 @@ impl WayOn {
     /// Continues the name of a service that needs it.
     pub fn standstill(self) -> &'static str {
         match self {
-            WayOn::Resume => "is paused",
-            WayOn::Follow => "is held by a rollback",
-            WayOn::Retry => "has a failed change",
-            WayOn::Approve => "waits for approval",
-            WayOn::Accept => "has a refused change",
+            NextCommand::Resume => "is paused",
+            NextCommand::Follow => "is held by a rollback",
+            NextCommand::Retry => "has a failed change",
+            NextCommand::Approve => "waits for approval",
+            NextCommand::Accept => "has a refused change",
         }
     }
 }
