@@ -120,7 +120,7 @@ fn ready<'w>(
         let action = work.acting.get(name.as_str()).copied();
         let is_missing = action.is_some_and(|action| action.reason == Reason::Missing);
         let is_release = |name: &str| {
-            matches!(work.apply.outset.ports_of(&work.key(name)).version, Version::Same)
+            matches!(work.apply.initial_state.ports_of(&work.key(name)).version, Version::Same)
         };
         let waits = earlier.any(|other| match verdicts.get(&work.key(other)) {
             // Compose asks for no port, so healing must not leave more down than it would.

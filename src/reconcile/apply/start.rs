@@ -62,7 +62,8 @@ pub(super) fn held_up(
     action: &Action,
 ) -> Option<String> {
     let hook = running.iter().find(|hook| {
-        let needs = work.apply.outset.dependencies.needed_by(&hook.key(), &[Edge::DependsOn]);
+        let needs =
+            work.apply.initial_state.dependencies.needed_by(&hook.key(), &[Edge::DependsOn]);
         is_disturbed_by(hook, &needs, action)
     })?;
     Some(still_running(&hook.name))

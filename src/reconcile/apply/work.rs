@@ -17,7 +17,7 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
-use crate::reconcile::verify::subject::{Outset, Subject, Watched};
+use crate::reconcile::verify::subject::{InitialState, Subject, Watched};
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::model::{STOP_GRACE, hooks, stop_grace};
 use crate::stacks::stack::{Stack, Stacks};
@@ -37,7 +37,7 @@ pub struct Apply<'a> {
     /// The containers and images before the change.
     pub observation: &'a Observation,
     /// The state of the service right before the change.
-    pub outset: &'a Outset,
+    pub initial_state: &'a InitialState,
     /// The state directory, which keeps the applied model and the record of a running compose.
     pub state: &'a StateDir,
     /// The repository.
@@ -204,14 +204,14 @@ pub(super) fn subject(
     let may_have_overlapped = origin == Watched::EarlierRun
         && work.apply.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
     Some(Subject {
-        setting: work.apply.outset.setting(&key, timeout, work.apply.state),
+        setting: work.apply.initial_state.setting(&key, timeout, work.apply.state),
         origin,
         timeout,
         soak: work.apply.service.verify.soak,
         lifetime: work.services.get(name)?.lifetime,
         is_none: work.services.get(name)?.replicas == 0,
         must_end: work.is_awaited(name),
-        ports: work.apply.outset.ports_of(&key),
+        ports: work.apply.initial_state.ports_of(&key),
         alone_since: may_have_overlapped.then(|| work.apply.clients.clock.now()),
         containers: containers.iter().map(|container| container.id.clone()).collect(),
         ran_before: ran_before.map(|container| container.id.clone()).collect(),

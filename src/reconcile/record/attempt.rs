@@ -3,7 +3,7 @@
 use super::{elsewhere, goal};
 use crate::decide::plan::{Action, Desired, ServiceKey, Step};
 use crate::reconcile::observe::Observation;
-use crate::reconcile::verify::subject::Outset;
+use crate::reconcile::verify::subject::InitialState;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
@@ -17,7 +17,7 @@ pub fn begin(
     desired: &Desired,
     observation: &Observation,
     unmoved: &Unmoved,
-    outset: &Outset,
+    initial_state: &InitialState,
 ) -> Record {
     let mut begun = record.clone();
     // The run that takes containers over may replace them too, and a rollback has to know their mounts.
@@ -34,12 +34,14 @@ pub fn begin(
         let Some(goal) = goal(stacks, desired, &observation.record, action, unmoved) else {
             continue;
         };
-        if let Some(serving) = serving_without_record(record, observation, outset, &action.key()) {
+        if let Some(serving) =
+            serving_without_record(record, observation, initial_state, &action.key())
+        {
             let project = begun.projects.entry(action.project.clone()).or_default();
             project.services.insert(action.compose_service.clone(), serving.clone());
             begun.provisional = !record.is_release();
         }
-        let listened = outset.ports_of(&action.key()).before;
+        let listened = initial_state.ports_of(&action.key()).before;
         if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
             release.listened.clone_from(&listened);
         }
@@ -47,8 +49,10 @@ pub fn begin(
         if record.attempt(&action.key()).is_none() {
             let habits = &mut begun.pending.baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
-            habits.extend(outset.habits.get(&action.key()).map(|habit| (action.key(), *habit)));
-            if let Some(seen) = outset.endpoints.get(&action.key()) {
+            habits.extend(
+                initial_state.habits.get(&action.key()).map(|habit| (action.key(), *habit)),
+            );
+            if let Some(seen) = initial_state.endpoints.get(&action.key()) {
                 let endpoints = &mut begun.pending.baseline.endpoints;
                 endpoints.retain(|(key, _)| !action.belongs_to(key));
                 endpoints.push((action.key(), seen.clone()));
@@ -58,7 +62,7 @@ pub fn begin(
         let earlier = attempts.get(&action.compose_service);
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
         let cut_off = same.map_or(0, Attempt::cuts);
-        let (began, well_since) = outset.times(&action.key());
+        let (began, well_since) = initial_state.times(&action.key());
         let attempt = Attempt {
             goal,
             before,
@@ -83,9 +87,9 @@ pub fn begin(
 fn serving_without_record<'o>(
     record: &Record,
     observation: &'o Observation,
-    outset: &Outset,
+    initial_state: &InitialState,
     key: &ServiceKey,
 ) -> Option<&'o ServiceRecord> {
     let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
-    observation.record.service(key).filter(|_| outset.is_steady(key) && is_unrecorded)
+    observation.record.service(key).filter(|_| initial_state.is_steady(key) && is_unrecorded)
 }

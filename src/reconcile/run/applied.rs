@@ -14,7 +14,7 @@ use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::Blocked;
-use crate::reconcile::verify::subject::Outset;
+use crate::reconcile::verify::subject::InitialState;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
@@ -62,7 +62,7 @@ pub struct Applied {
     /// The compose services that were good before their soak.
     pub verified: BTreeSet<ServiceKey>,
     /// The state of the service right before the change.
-    pub outset: Outset,
+    pub initial_state: InitialState,
     /// The addresses that the replaced containers had.
     pub addresses: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
     /// Dependents that were restarted because `health.local_url` was silent.

@@ -35,7 +35,7 @@ use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Renewal};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::verify::subject::Outset;
+use crate::reconcile::verify::subject::InitialState;
 use crate::state::Record;
 use crate::wait::Resumable;
 use todo::Todo;
@@ -128,7 +128,7 @@ impl Applying {
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {
-                applied.outset = plan.outset(scope, record, actions)?;
+                applied.initial_state = plan.initial_state(scope, record, actions)?;
             }
             // A start ends in a new container if a network of the old one is gone.
             let at_risk =
@@ -151,7 +151,7 @@ impl Applying {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);
-            let is_well = |key: &ServiceKey| applied.outset.times(key).1.is_some();
+            let is_well = |key: &ServiceKey| applied.initial_state.times(key).1.is_some();
             downtime::before(
                 scope.cx.clients,
                 &plan.observation,
@@ -190,9 +190,9 @@ impl Applying {
         plan: &Plan,
         applied: &mut Applied,
     ) -> Resumable<Vec<ServiceKey>> {
-        let Applied { verdicts, outset, .. } = applied;
+        let Applied { verdicts, initial_state, .. } = applied;
         let Todo { actions, unmoved, .. } = &self.todo;
-        let mut apply = applier(scope, plan, &self.todo, outset);
+        let mut apply = applier(scope, plan, &self.todo, initial_state);
         if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
             apply.tree = Tree::Follows;
         }
@@ -235,12 +235,19 @@ fn store_attempt(
     plan: &Plan,
     record: &mut LockedRecord<'_>,
     todo: &Todo,
-    Applied { outset, by_hand, .. }: &Applied,
+    Applied { initial_state, by_hand, .. }: &Applied,
 ) -> (Retainers, Result<(), Problem>) {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
-    let mut begun =
-        attempt::begin(record, &todo.actions, stacks, desired, observation, &todo.unmoved, outset);
+    let mut begun = attempt::begin(
+        record,
+        &todo.actions,
+        stacks,
+        desired,
+        observation,
+        &todo.unmoved,
+        initial_state,
+    );
     succession::begin(&mut begun, &plan.successors);
     for key in todo.actions.iter().filter(|action| action.makes()).map(Action::key) {
         match target.follows_git(&key) {
@@ -283,10 +290,10 @@ fn remove_networks(
     todo: &Todo,
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
-    let (target, outset) = (&plan.target, Outset::default());
+    let (target, initial_state) = (&plan.target, InitialState::default());
     let way = if scope.is_rollback() { Way::Back } else { Way::Ordinary };
     for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
-        let apply = applier(scope, plan, todo, &outset);
+        let apply = applier(scope, plan, todo, &initial_state);
         for network in apply.release((stack, desired), (&todo.actions, way), record)? {
             if let Renewal::Impossible(_, problem) = &network.renewal {
                 notes.push(format!("{}; so it is not taken back", problem.message));
@@ -325,7 +332,7 @@ fn applier<'a>(
     scope: RunScope<'a>,
     plan: &'a Plan,
     todo: &'a Todo,
-    outset: &'a Outset,
+    initial_state: &'a InitialState,
 ) -> Apply<'a> {
     Apply {
         clients: scope.cx.clients,
@@ -333,7 +340,7 @@ fn applier<'a>(
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),
         observation: &plan.observation,
-        outset,
+        initial_state,
         state: &scope.cx.state,
         git: scope.cx.git,
         top: scope.top().to_path_buf(),

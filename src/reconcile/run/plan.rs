@@ -29,7 +29,7 @@ use crate::reconcile::preflight::{Blocked, values};
 use crate::reconcile::snapshots::data_scan::{DataScan, Listed};
 use crate::reconcile::snapshots::members::Members;
 use crate::reconcile::snapshots::unattended::new_containers;
-use crate::reconcile::verify::subject::Outset;
+use crate::reconcile::verify::subject::InitialState;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::builds::Sources;
 use crate::stacks::stack::declared;
@@ -311,12 +311,12 @@ impl Plan {
     }
 
     /// Notes the state of the service right before `actions` change it.
-    pub fn outset(
+    pub fn initial_state(
         &self,
         scope: RunScope<'_>,
         record: &Record,
         actions: &[Action],
-    ) -> Result<Outset, Problem> {
+    ) -> Result<InitialState, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = target.stacks.dependencies();
         let mut checks = record.pending.baseline.checks.clone();
@@ -326,10 +326,10 @@ impl Plan {
                 || needed_by(scope.service, &target.stacks, &check.key).is_none()
         });
         let soak = scope.service.verify.soak;
-        let mut outset =
-            Outset::observe(clients, observation, actions, dependencies, checks, soak)?;
-        outset.ports = Ports { scope, target, observation }.owed(record, actions)?;
-        Ok(outset)
+        let mut initial_state =
+            InitialState::observe(clients, observation, actions, dependencies, checks, soak)?;
+        initial_state.ports = Ports { scope, target, observation }.owed(record, actions)?;
+        Ok(initial_state)
     }
 
     /// Returns true if a container of the compose service was running at the latest observation.

@@ -59,7 +59,7 @@ pub enum Watched {
 
 /// The state of a service right before a change.
 #[derive(Debug, Clone, Default)]
-pub struct Outset {
+pub struct InitialState {
     /// The time.
     at: DateTime<Utc>,
     /// The compose services that are about to change.
@@ -82,7 +82,7 @@ pub struct Outset {
     pub(crate) endpoints: BTreeMap<ServiceKey, Endpoints>,
 }
 
-impl Outset {
+impl InitialState {
     /// Inspects the containers that `actions` are about to change.
     ///
     /// # Errors
@@ -94,7 +94,7 @@ impl Outset {
         dependencies: Graph,
         checks: Checks,
         soak: Duration,
-    ) -> Result<Outset, Problem> {
+    ) -> Result<InitialState, Problem> {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
@@ -131,7 +131,7 @@ impl Outset {
             earlier.extend(attempt.began.map(|began| (key.clone(), began)));
             well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));
         }
-        Ok(Outset {
+        Ok(InitialState {
             at,
             changing,
             steady,

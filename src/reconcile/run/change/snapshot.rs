@@ -192,7 +192,7 @@ fn stop(
     evidence::collect_from_leaving(scope, plan, &actions, applied);
     applied.remember_addresses(&plan.observation, &actions);
     restarts(&mut actions, stopping);
-    applied.outset = plan.outset(scope, record, &actions)?;
+    applied.initial_state = plan.initial_state(scope, record, &actions)?;
     applied.stopped.clone_from(stopping);
     applied.vacated = Some((ties.clone(), stopping.clone()));
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));

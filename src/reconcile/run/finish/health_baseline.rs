@@ -125,11 +125,12 @@ pub fn note(
         if let Some(log) = baseline.exits.get_mut(&container.id.0) {
             (log.before_soak, log.until) = (log.restarts, scope.now());
         }
-        let warning = waived_check(clients, &applied.outset.checks, container)?.map(|check| {
-            let message =
-                format!("{check}, so {} was verified without it", container.compose_service);
-            Problem::setup(Cause::Unchecked, message, "repair the check, or take it out")
-        });
+        let warning =
+            waived_check(clients, &applied.initial_state.checks, container)?.map(|check| {
+                let message =
+                    format!("{check}, so {} was verified without it", container.compose_service);
+                Problem::setup(Cause::Unchecked, message, "repair the check, or take it out")
+            });
         if let Some(warning) = warning.filter(|it| !report.warnings.contains(it)) {
             report.warn(warning);
         }

@@ -162,7 +162,7 @@ fn note_ports(
     new: &mut Record,
 ) -> Vec<String> {
     let Plan { target, observation, .. } = plan;
-    let notes = Ports { scope, target, observation }.remember(new, &applied.outset.ports);
+    let notes = Ports { scope, target, observation }.remember(new, &applied.initial_state.ports);
     let notes = notes.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default();
     notes.iter().for_each(|note| log::warn!("{}: {note}", scope.name()));
     notes

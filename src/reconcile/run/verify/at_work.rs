@@ -115,7 +115,7 @@ impl WorkCheck {
         for container in &self.overdue {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(mut seen) = seen else { continue };
-            overlook(&applied.outset.checks, &container.key(), &mut seen);
+            overlook(&applied.initial_state.checks, &container.key(), &mut seen);
             is_over &= self.has_fresh_health(&seen, elapsed);
             if has_come_up(scope, applied, &container.key(), &seen)
                 || is_over
@@ -195,7 +195,7 @@ fn lack(
     seen: &Inspected,
 ) -> Result<Option<Problem>, Problem> {
     let Some(Verdict::Bad(verdict)) = applied.verdicts.get(key) else { return Ok(None) };
-    let port = applied.outset.ports_of(key).first_missing(scope.cx.clients, seen)?;
+    let port = applied.initial_state.ports_of(key).first_missing(scope.cx.clients, seen)?;
     let name = &key.service;
     let message = match (&verdict.cause, port, &seen.healthcheck) {
         (Cause::NotListening, Some(port), _) => {
@@ -232,7 +232,7 @@ fn is_stalled(
 fn has_come_up(scope: RunScope<'_>, applied: &Applied, key: &ServiceKey, seen: &Inspected) -> bool {
     let was_deaf = matches!(applied.verdicts.get(key), Some(Verdict::Bad(it)) if it.cause == Cause::NotListening);
     let is_well = seen.is_healthy() && seen.failed_probes == 0 || was_deaf && seen.health.is_none();
-    let ports = applied.outset.ports_of(key);
+    let ports = applied.initial_state.ports_of(key);
     is_well && seen.has_process() && ports.first_missing(scope.cx.clients, seen) == Ok(None)
 }
 

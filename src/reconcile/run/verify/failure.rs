@@ -102,7 +102,7 @@ fn served(
             let works = seen.is_none_or(|seen| {
                 seen.is_healthy()
                     || seen.has_passed_probe
-                    || applied.outset.ports_of(key).has_any(&seen)
+                    || applied.initial_state.ports_of(key).has_any(&seen)
             });
             served.surely.extend((works || applied.verified.contains(key)).then(|| key.clone()));
         }
@@ -257,7 +257,7 @@ fn describe<'k>(
             is_good: applied.verified.contains(key) && !failed.contains(key),
         });
     }
-    ties::describe(scope, &versions, &applied.outset.dependencies, failed)
+    ties::describe(scope, &versions, &applied.initial_state.dependencies, failed)
 }
 
 /// Finds the changes among `actions` that were cut off too often to be tried again.

@@ -117,7 +117,7 @@ impl UrlCheck {
     ) -> Result<Verdict, Problem> {
         let clients = scope.cx.clients;
         for key in &self.changed {
-            let setting = applied.outset.setting(key, self.patience, &scope.cx.state);
+            let setting = applied.initial_state.setting(key, self.patience, &scope.cx.state);
             if let Some(container) = plan.observation.containers_of(key).next()
                 && let Some(seen) = clients.engine()?.inspect(&container.id)?
                 && let Some(name) = Neighbours::of(clients, &seen, &setting)?.stopped()

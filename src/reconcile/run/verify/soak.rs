@@ -154,14 +154,14 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
     let declared = plan.target.effective().service(key);
     let timeout = scope.service.verify.timeout;
     Subject {
-        setting: applied.outset.setting(key, timeout, &scope.cx.state),
+        setting: applied.initial_state.setting(key, timeout, &scope.cx.state),
         origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
         timeout,
         soak: scope.service.verify.soak,
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
         is_none: declared.is_some_and(|declared| declared.replicas == 0),
         must_end: false,
-        ports: applied.outset.ports_of(key),
+        ports: applied.initial_state.ports_of(key),
         alone_since: None,
         containers: plan
             .observation
