@@ -6,9 +6,9 @@
 
 mod etcd;
 mod fleetlock;
+mod forecast;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod outlook;
 mod refusal;
 mod server;
 #[cfg(test)]
@@ -27,7 +27,7 @@ use crate::sys::env;
 use crate::sys::exec::Cancel;
 use crate::sys::sha256::sha256;
 use crate::sys::time::clock::Clock;
-pub(crate) use outlook::SlotOutlook;
+pub(crate) use forecast::SlotForecast;
 use refusal::SlotError;
 pub(crate) use refusal::TURN_MAX;
 use server::SlotServer;

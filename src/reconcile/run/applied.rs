@@ -8,7 +8,7 @@ use crate::decide::settings::Block;
 use crate::decide::snapshots::DataTies;
 use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::{Container, ContainerId, State};
-use crate::lease::SlotOutlook;
+use crate::lease::SlotForecast;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
@@ -56,7 +56,7 @@ pub struct Applied {
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
     /// The slot that a preview has looked at in place of taking it.
-    pub slot: Option<SlotOutlook>,
+    pub slot: Option<SlotForecast>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The compose services that were good before their soak.

@@ -11,7 +11,7 @@ use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
-use super::snapshots::outlook;
+use super::snapshots::forecast;
 use super::targets::{Target, settings};
 use crate::config::Service;
 use crate::config::checks::risks::MOUNT_LESS;
@@ -138,7 +138,7 @@ fn add_course(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();
-    report.notes.extend(outlook::foresee(scope, plan));
+    report.notes.extend(forecast::foresee(scope, plan));
     overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));

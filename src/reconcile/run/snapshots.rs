@@ -2,6 +2,6 @@
 
 pub mod data_record;
 pub mod data_rollback;
-pub mod outlook;
+pub mod forecast;
 pub mod since_snapshot;
 pub mod snapshot_need;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::config::LeaseUrl;
 use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
-use crate::lease::{Slot, SlotOutlook, TURN_MAX};
+use crate::lease::{Slot, SlotForecast, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -46,16 +46,16 @@ pub fn take(
 }
 
 /// Predicts [`take`]. The plan stays whole: the same push may first reach the holder, and free its slot.
-pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotOutlook, Problem> {
+pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotForecast, Problem> {
     let acting = under_slot(plan, record, &[]);
-    let mut outlook = slot(scope).foresee(acting.is_some())?;
+    let mut forecast = slot(scope).foresee(acting.is_some())?;
     // A service that is down changes without a slot if the server cannot be asked.
-    if let (Some(acting), Some(_), None) = (acting, &outlook.refusal, &outlook.held_by)
+    if let (Some(acting), Some(_), None) = (acting, &forecast.refusal, &forecast.held_by)
         && plan.gate(scope).is_down(&acting, &plan.observation)?
     {
-        (outlook.is_needed, outlook.refusal) = (false, None);
+        (forecast.is_needed, forecast.refusal) = (false, None);
     }
-    Ok(outlook)
+    Ok(forecast)
 }
 
 /// The actions that remain and have their images, if one of them needs the slot.

@@ -21,7 +21,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::snapshot_need::{
     SnapshotPlan, due, restarts, running_job, scanner, without_snapshot,
 };
-use crate::reconcile::run::snapshots::{data_record, outlook};
+use crate::reconcile::run::snapshots::{data_record, forecast};
 use crate::reconcile::snapshots::copy::Copying;
 use crate::reconcile::snapshots::members::is_of_release;
 use crate::reconcile::snapshots::traffic::Traffic;
@@ -90,7 +90,7 @@ impl Snapshotting {
             // A script or a wait for a lock may have taken long.
             plan.observe_again(scope, record)?;
             let snapshot = SnapshotPlan::of(scope, plan, &actions)?;
-            report.notes.extend(outlook::left_out(plan));
+            report.notes.extend(forecast::left_out(plan));
             let Some(snapshot) = snapshot else { return Ok(()) };
             if let Some(job) = running_job(scope, plan, &actions) {
                 let why = format!("the job {} has just begun", job.name);
