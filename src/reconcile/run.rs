@@ -49,7 +49,7 @@ use crate::sys::process::child_record::ChildRecord;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 use admit::{Admission, handover};
 use change::todo::Todo;
-use change::{files, revival};
+use change::{files, restarts};
 use finish::{outcome, summary};
 use images::{builds, old_images};
 use opening::Opening;
@@ -104,7 +104,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 7. Pull
         Stage::Pull(early_starts, pulling) => {
-            revival::apply(early_starts, scope, plan, record, applied, report)?;
+            restarts::apply(early_starts, scope, plan, record, applied, report)?;
             pulling.advance(scope, plan, record, &applied.tried)?;
             Stage::Admit(Admission::default())
         }
@@ -125,7 +125,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 12. Apply
         Stage::Apply(phases) => {
-            revival::apply(phases, scope, plan, record, applied, report)?;
+            restarts::apply(phases, scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify
@@ -140,13 +140,13 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 15. Record
         Stage::Record(owed) => {
-            revival::apply(owed, scope, plan, record, applied, report)?;
-            revival::start_unreached(scope, plan, record, applied)?;
+            restarts::apply(owed, scope, plan, record, applied, report)?;
+            restarts::start_unreached(scope, plan, record, applied)?;
             Stage::CleanUp(Ok(outcome::record(scope, plan, record, applied, report)?))
         }
         // 16. Clean up
         Stage::CleanUp(end) => {
-            revival::follow_addresses(scope, plan, applied);
+            restarts::follow_addresses(scope, plan, applied);
             Stage::Done(summary::finish(scope, plan, record, applied, end, report))
         }
         Stage::Done(_) => return Ok(()),

@@ -8,8 +8,8 @@ pub mod extra_networks;
 pub mod files;
 pub mod ordered;
 pub mod overlap;
+pub mod restarts;
 pub mod restore;
-pub mod revival;
 pub mod snapshot;
 mod tags;
 pub mod todo;
@@ -78,7 +78,7 @@ pub enum Part {
     /// The change itself.
     Change,
     /// Starts of containers that a snapshot has stopped. Another part verifies what earlier runs left.
-    Revival,
+    Restart,
 }
 
 impl Applying {
@@ -88,8 +88,8 @@ impl Applying {
     }
 
     /// Takes some starts of containers that a snapshot has stopped.
-    pub fn revival(actions: Vec<Action>) -> Applying {
-        Applying::new(Part::Revival, Todo { actions, ..Todo::default() })
+    pub fn restart(actions: Vec<Action>) -> Applying {
+        Applying::new(Part::Restart, Todo { actions, ..Todo::default() })
     }
 
     /// Keeps only the actions that `remain` possible if a preparation has failed.
@@ -118,7 +118,7 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
-            plan.observation.unproven.retain(|_| self.part != Part::Revival);
+            plan.observation.unproven.retain(|_| self.part != Part::Restart);
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;

@@ -6,9 +6,10 @@ use std::collections::VecDeque;
 use super::admit::running_hooks::HookWait;
 use super::admit::{Admission, Course};
 use super::applied::Applied;
+use super::change;
 use super::change::snapshot::Snapshotting;
 use super::change::todo::Todo;
-use super::change::{self, Applying, early, evidence, ordered, restore, revival};
+use super::change::{Applying, early, evidence, ordered, restarts, restore};
 use super::comparison::Comparison;
 use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
@@ -98,7 +99,7 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         if self.applied.vacated.is_some() || !record.data.held.is_empty() {
-            revival::after_error(scope, &self.plan, record);
+            restarts::after_error(scope, &self.plan, record);
         }
         self.stage = match self.stage {
             Stage::AwaitHooks(_)
@@ -179,7 +180,7 @@ impl Stage {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
         applied.outage_watch = change::prepare(scope, plan, &todo, applied)?;
-        Ok(Stage::Apply(revival::phases(todo, record, applied)))
+        Ok(Stage::Apply(restarts::phases(todo, record, applied)))
     }
 
     /// Judges a change by its verdicts.
@@ -213,7 +214,7 @@ impl Stage {
         let returning = forward::find(scope, plan, record, applied)?;
         if returning.is_empty() {
             applied.postpone_unreached();
-            return Ok(Stage::Record(revival::owed(scope, plan, record, applied)?));
+            return Ok(Stage::Record(restarts::owed(scope, plan, record, applied)?));
         }
         forward::release(scope, record, &returning);
         Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))

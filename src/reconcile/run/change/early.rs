@@ -1,7 +1,7 @@
 //! The starts that come before the pulls, so that a slow registry keeps nothing down.
 
 use super::todo::Todo;
-use super::{Applying, Part, revival};
+use super::{Applying, Part, restarts};
 use crate::decide::effective_version::Waiter;
 use crate::decide::plan::Action;
 use crate::problem::Problem;
@@ -41,7 +41,7 @@ pub fn starts(
     }
     let after_snapshot = snapshot_need::due(scope, plan, &early);
     early.retain(|action| {
-        !after_snapshot.contains(&action.key()) && !revival::is_held(record, action)
+        !after_snapshot.contains(&action.key()) && !restarts::is_held(record, action)
     });
     if scope.service.lease.is_some() {
         early.retain(|action| !lease::concerns_fleet(plan, record, action));

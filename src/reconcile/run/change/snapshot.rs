@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::{evidence, revival};
+use super::{evidence, restarts};
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
@@ -59,7 +59,7 @@ impl Snapshotting {
         self.copying = None;
         record.data.held.clear();
         if problem.trouble == Trouble::Interrupted {
-            revival::start(scope, plan, applied.stopped.iter().rev());
+            restarts::start(scope, plan, applied.stopped.iter().rev());
             delete_unused(&mut record.data);
             return Err(problem.into());
         }

@@ -40,7 +40,7 @@ pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Ap
             todo.actions.iter().map(Action::key).filter(|key| ties.needs(key).is_disjoint(&later));
         for group in ties.in_order(&first.collect()) {
             let actions = todo.actions.extract_if(.., |it| group.contains(&it.key())).collect();
-            phases.push_back(Applying::revival(actions));
+            phases.push_back(Applying::restart(actions));
         }
     }
     phases.push_back(Applying::new(Part::Change, todo));
@@ -104,7 +104,7 @@ pub fn owed(
         applied.verdicts.remove(&action.key());
         applied.tried.retain(|tried| tried.step != Step::Start || tried.key() != action.key());
     }
-    Ok((!actions.is_empty()).then(|| Applying::revival(actions)).into_iter().collect())
+    Ok((!actions.is_empty()).then(|| Applying::restart(actions)).into_iter().collect())
 }
 
 /// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
