@@ -8,7 +8,7 @@ use crate::tidy::sources;
 
 /// The documents, each with the file and the name of its struct. One with a key is an entry of that list.
 const DOCUMENTS: &[(&str, &str, &str)] = &[
-    ("sync and plan", "cli/render.rs", "Document"),
+    ("sync and plan", "cli/printing/render.rs", "Document"),
     ("status", "status/host.rs", "Document"),
     ("wait", "cli/wait.rs", "Document"),
     ("history", "cli/history.rs", "Document"),
