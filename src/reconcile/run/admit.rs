@@ -1,5 +1,10 @@
-//! The admit step: runs the checks of a plan in order, for a sync and a preview alike. Each adds its
-//! findings to the vetoes of the plan. Changes no container.
+//! The admit step of a run: checks the plan after the pulls and before any container stops, so that
+//! a change which is known to fail does not take a working container down.
+//!
+//! The checks run in the order of `Check::ALL`, for a sync and for a preview such as `renew plan`.
+//! A check that finds something either plans again or adds a veto, which is a reason not to take a
+//! planned action. If a commit gives `db` a port that is taken, `db` gets a veto and keeps its old
+//! container, while an unrelated `web` still changes. This step changes no container.
 
 pub mod blocked;
 pub mod denied;
@@ -34,7 +39,7 @@ use crate::wait::{LockWait, Resumable};
 use handover::{PredictRun, TakerWait};
 use way_back::{Clearing, WayBack};
 
-/// The state of the step while a check waits.
+/// The progress of the step, which is kept while a check waits. Passed checks are not repeated.
 #[derive(Default)]
 pub struct Admission {
     n_passed: usize,
@@ -42,20 +47,21 @@ pub struct Admission {
     taker: TakerWait,
 }
 
-/// The next command from the step.
+/// What the run does after this step.
 pub enum Course {
     /// The run takes the actions that have no veto.
     Ahead,
-    /// A wait has begun, and the current release lacks an image to be healed with.
+    /// A check has deferred a change, so a container has to be healed from the current release
+    /// instead. An image of that release is missing and has to be pulled first.
     PullAgain(Box<Pulling>),
-    /// Data goes back first.
+    /// Data has to be restored from a snapshot first.
     Restore(Box<Clearing>),
-    /// The way back is blocked, so the run needs a plan without it.
+    /// A rollback or a restore is blocked, so the run needs a plan without it.
     NoWayBack,
 }
 
 impl Admission {
-    /// Continues the checks.
+    /// Runs the checks that have not passed yet. If one has to wait, the next call resumes with it.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -131,7 +137,8 @@ impl Admission {
     }
 }
 
-/// Lets a veto on stops hold for the new name of a compose service too, or both versions would run.
+/// Extends a veto on all stops to the new name of each renamed compose service. The container with
+/// the old name keeps running under that veto, so both versions would run otherwise.
 fn veto_new_names(scope: RunScope<'_>, plan: &mut Plan, record: &Record) {
     let Some((source, problem)) = plan.vetoes.on_stops() else { return };
     let problem = problem.clone();

@@ -1,5 +1,9 @@
-//! Follows the vetoes through a plan: an action is also blocked if it needs one that has a veto, or a
-//! file that may not move. Changes nothing.
+//! Works out which actions of a plan are blocked, and with which explanation in the report.
+//!
+//! The checks only veto single actions, but an action is also blocked if it needs a vetoed one, or
+//! a mounted file that may not be updated yet. If the one-shot `migrate` has a veto, `web`, which
+//! waits for it, cannot change either. The rules are in `preflight::obstacles`; this module applies
+//! them to the plan of a run. It changes no container.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +18,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
 
-/// All obstacles to a plan, given the files that are `unmoved`.
+/// Collects all obstacles to a plan. `unmoved` are the paths of the working tree that are not yet
+/// as the commit being deployed has them.
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
@@ -62,7 +67,8 @@ pub fn expected(
     Ok(possible(&plan.actions, &obstacles(plan, &unmoved), tried, observed, |_| true))
 }
 
-/// Like [`find`], but lists none under a veto on the whole run, whose error explains them all.
+/// Like [`find`], but lists nothing if all stops or all changes are vetoed. The error of that veto
+/// explains every blocked action already.
 pub fn to_report(plan: &Plan, unmoved: &Unmoved, tried: &[Action]) -> Blocked {
     let is_whole = plan.vetoes.cover(&Extent::Stops) || plan.vetoes.cover(&Extent::Changes);
     if is_whole { Blocked::new() } else { find(plan, &obstacles(plan, unmoved), tried) }

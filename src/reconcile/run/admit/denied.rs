@@ -1,6 +1,13 @@
-//! The obstacle of files that cannot follow git: the owner of the tree may not read or replace them, usually
-//! because a container took them over with `chown`, or they have the host's content, since they had left git
-//! or were written here. Changes nothing.
+//! Blocks a change whose files cannot be updated in the working tree, since the new container would
+//! start on the old content. There are three causes:
+//!
+//! - The owner of the tree may not read or replace the file, usually because a container has taken
+//!   it over with `chown`.
+//! - The file had left git, and git tracks it again with other content than this host has.
+//! - The file was written on this host, and git has changed it too.
+//!
+//! In the last two cases the file is called contested, and the host's content stays until a person
+//! decides. The admit step calls this module before any file moves. It changes nothing.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -18,7 +25,7 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
 use crate::text::sanitize::shell_word;
 
-/// Reports the first such file that the service uses, if its files are about to move.
+/// Reports the first file of the service that cannot be updated, if its files are about to move.
 pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
     if plan.vetoes.files_may_move() {
         let first = paths(scope, plan).first().map(|path| problem(scope, plan, path));
@@ -26,7 +33,8 @@ pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {
     }
 }
 
-/// The `actions` that would give such a file to a new version. Healing is never among them.
+/// Finds the `actions` that would deploy a new version with a file that cannot be updated. Healing
+/// the current release is never blocked.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
     let mut blocked = Blocked::new();
     if actions.iter().all(|action| action.step == Step::Nothing) {
@@ -53,6 +61,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked
     blocked
 }
 
+/// Lists the files of the service that have to be updated and cannot be. A file that was written on
+/// this host does not count if all its users were rolled back or are only observed.
 fn paths(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
     // The step that moves the files reports a failure of git.
     let (worktree, unmoved) = (&scope.cx.worktree, plan.target.unmoved(scope).unwrap_or_default());
@@ -70,7 +80,7 @@ fn mounts(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
     plan.target.desired.service(key).is_some_and(|declared| unmoved.touches_any(&declared.files))
 }
 
-/// Returns true if compose reads a file for the stack of a compose service, as it does an `.env`.
+/// Returns true if compose reads `path` to resolve the stack of a compose service, as with `.env`.
 fn defines(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
     declared(&plan.target.stacks.list, key)
         .is_some_and(|(stack, _)| stack.resolved.tracked.contains_key(path))
@@ -104,7 +114,7 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
         );
     }
     let user = owner(top).unwrap_or_default();
-    // The highest place that is somebody else's, or else the file itself.
+    // The advice names the topmost folder of the path that another user owns, or else the file.
     let places = file.ancestors().take_while(|place| *place != top);
     let foreign = places.filter(|place| owner(place).is_some_and(|uid| uid != user)).last();
     let place = foreign.unwrap_or(&file);

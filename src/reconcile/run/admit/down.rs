@@ -1,5 +1,10 @@
-//! Heals from the current release what is down and cannot be created as git declares it. A container
-//! on a torn file counts as down. It only changes the plan.
+//! Brings a compose service that is down back in its last deployed version (the current release),
+//! if git's version cannot be created.
+//!
+//! Suppose that `web` has stopped, and the newest commit gives it a port that is taken. A plain
+//! veto would leave `web` down until somebody fixes the commit, so this check of the admit step
+//! plans the old `web` instead. A container that has started on a file which a power cut has torn
+//! counts as down. The check only changes the plan.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +20,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::settled::is_refused_elsewhere;
 use crate::state::Record;
 
-/// Finds such compose services among those that were not `tried`, and plans to heal them.
+/// Finds the compose services that are down and cannot follow git, and plans to heal them. Those
+/// that this run has `tried` already are left out.
 pub fn fall_back(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -32,7 +38,9 @@ pub fn fall_back(
     }
     let mut impossible = networks::on_the_way_forward(scope, plan, &plan.remaining(tried))?;
     impossible.extend(super::preflight::impossible(scope, plan, &down, &[])?);
-    // A giver keeps its port or its data in order to serve, so it must not stay down meanwhile.
+    // A container that hands a port or data to another service (a giver) keeps it while that
+    // service is not ready. The point of that is to go on serving, so the giver must not stay down
+    // meanwhile.
     if down.iter().any(|action| action.step == Step::Recreate) {
         impossible.extend(waiting_givers(scope, plan, &plan.remaining(tried), predict_run)?);
     }
@@ -57,8 +65,11 @@ pub fn fall_back(
     if blocked.is_empty() { Ok(()) } else { plan_healing(scope, plan, record, blocked) }
 }
 
-/// Replaces the actions of the `blocked` compose services, and no others. One that is not healed, because
-/// it is a finished one-shot or its old image cannot be had, does not wait but stays blocked.
+/// Replaces the actions of the `blocked` compose services, and no others, by actions that heal them
+/// from the current release.
+///
+/// A finished one-shot is not healed, and neither is a compose service whose old image is
+/// unavailable. These are taken off the wait list again, and keep their blocked action.
 fn plan_healing(
     scope: RunScope<'_>,
     plan: &mut Plan,

@@ -1,5 +1,25 @@
-//! A run's side of the handovers between services: decides which service goes first, and keeps a
+//! Decides which of two services runs first when one needs something from the other, and keeps a
 //! container until its successor can be created. Changes no container.
+//!
+//! Suppose that a commit moves port 443 from `web` in the service `shop` to `proxy` in the service
+//! `edge`. That is a handover: `shop` is the giver, `edge` the taker, and the two are partners.
+//! Each service has its own run within a pass (one fetch, then a run of each chosen service). If
+//! `edge` ran first, it would find the port taken. If `shop` let go although `proxy` cannot be
+//! created, nobody would serve the port. Container names, fixed addresses and written data move in
+//! the same way.
+//!
+//! `negotiate` therefore previews the partner's run, and arranges this order:
+//!
+//! - The taker pulls its images first, so that the port is not closed during a download.
+//! - The giver runs next. It keeps its container if the taker is blocked, or if another run holds
+//!   the taker's lock for too long.
+//! - The taker runs right after the giver, even if it was not requested or due.
+//!
+//! A provider is a simpler case: a service that creates a network, volume or container which this
+//! service lacks. It only has to run first (`yield_to_provider`, `await_provider`).
+//!
+//! A run lets another go first by postponing itself: it ends without a result, and begins again
+//! later in the pass. A preview has no runs to wait for, so `predict` only computes the outcome.
 
 use std::time::Duration;
 
@@ -17,17 +37,19 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::wait::{LockWait, Resumable};
 
-/// Time that a run waits for its own lock if it is part of a handover.
+/// How long a run that is part of a handover waits for the lock of its own service.
 pub const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time that a giver waits for the lock of a taker. It is shorter, because the giver is locked too.
+/// How long a giver waits for the lock of a taker. This is shorter than `PARTNER_TIMEOUT`, because
+/// the giver holds its own lock meanwhile.
 const TAKER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Previews the run of another service. It is a parameter because a preview uses this module.
+/// Previews the run of another service. The function is passed in, because the code of a preview
+/// itself depends on this module.
 pub type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
 
-/// Lets another service of the pass go first if it creates something that this plan needs, or if
-/// its run is under way and the two could disturb each other.
+/// Postpones this run if another service has to go first: because that service creates something
+/// which this plan needs, or because its run is under way and the two could disturb each other.
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
@@ -38,7 +60,8 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     if shared_resources::follows_another_run(scope, plan) {
         return Err(postpone(scope));
     }
-    // A new container would lose its namespace again if the parent changes too.
+    // A parent is a container of another service whose namespace or volumes this service shares. If
+    // the parent were replaced later in this pass, a container created now would be cut off.
     if plan.actions.iter().any(Action::makes) && !scope.cx.pending_parents(scope.name()).is_empty()
     {
         return Err(postpone(scope));
@@ -53,8 +76,9 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     Err(postpone(scope))
 }
 
-/// Returns true if a daemon should run `other` within this pass. A webhook may have put this service
-/// ahead of it, or both come from one `discover` entry, in which nobody has chosen who goes first.
+/// Returns true if the daemon should add the provider `other` to this pass. That is so if this
+/// service has overtaken `other` in the daemon's queue, as after a webhook, or if both come from
+/// one `discover` entry, in which nobody has chosen who goes first.
 fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
     let RunScope { cx, service, .. } = scope;
     let entry = |service: &Service| cx.config.entry_of_service(service);
@@ -69,7 +93,8 @@ fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
 /// Waits while another pass works on a service that creates something which this plan lacks. Only
 /// services that are listed earlier count, so that no two wait for each other.
 pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> Resumable<()> {
-    // A run that stops a container does not wait, because gate and window could close meanwhile.
+    // A run that stops a container does not wait, because the consent of the peers (the gate) could
+    // lapse, or the deploy window close, in the meantime.
     if plan.actions.iter().any(|action| stops(action, &plan.observation)) {
         return Ok(());
     }
@@ -83,6 +108,8 @@ pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> 
     Ok(())
 }
 
+/// Lists the services that create something which this plan lacks, each with true if this run can
+/// still wait for it in this pass.
 fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Problem> {
     let (cx, stacks) = (scope.cx, plan.target.effective_stacks());
     let preflight =
@@ -90,8 +117,9 @@ fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Pr
     preflight.among(cx, scope.name()).providers()
 }
 
-/// Lines up the partners of this run's handovers. Returns the compose services that were not
-/// `tried` and are known to fail, or that have to stay for a partner.
+/// Queues the partners of this run's handovers in the right order. Among the compose services that
+/// were not `tried` yet, returns those that are known to fail, and those that have to keep their
+/// containers because a partner is not ready.
 ///
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
@@ -102,24 +130,27 @@ pub fn negotiate(
     wait: &mut TakerWait,
     predict_run: PredictRun,
 ) -> Resumable<Blocked> {
-    // Finding the handovers is costly, so it is repeated only when the wait is over.
+    // This function is called again after each pause of a wait for a taker's lock. Finding the
+    // handovers is costly, so only the lock is polled until the wait is over.
     if let Some(taker) = wait.taker.take() {
         wait.still_busy(scope.cx, &taker)?;
     }
     let (name, queue) = (scope.name(), &scope.cx.queue);
     let remaining = plan.remaining(tried);
-    // Healing gives nothing up, and needs nobody to unless it is blocked.
+    // Healing releases no port, name or data. It needs a partner only if something blocks it.
     if only_heals(plan, &remaining)
         && preflight::impossible(scope, plan, &remaining, &[])?.is_empty()
     {
         return Ok(Blocked::new());
     }
     let exchange = exchange(scope, plan, &remaining, predict_run)?;
-    // The giver of a port goes first. A taker pulls before that, so that the port is not dead
-    // meanwhile.
+    // Two kinds of partner go before this run: its givers, and its takers that have yet to pull an
+    // image. Such a taker pulls, finds that its giver has not run, and postpones itself in turn. So
+    // the port is not closed during the download.
     let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
     let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
-    // A run that has done something must report it, so it cannot be postponed.
+    // A run that has `tried` an action must report it, so it cannot be postponed. Nor can a run
+    // when all remaining services wait for each other.
     if !first.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
         log::debug!("{name} comes after {first:?}: a port, name or address moves between them");
         for other in &first {
@@ -129,6 +160,7 @@ pub fn negotiate(
     }
     let mut impossible = preflight::impossible(scope, plan, &remaining, &[])?;
     impossible.extend(exchange.blocked_givers(name));
+    // A taker whose lock another run holds could not follow at once, so its giver stays.
     let mut free = Vec::new();
     for taker in exchange.takers(name) {
         match wait.still_busy(scope.cx, &taker)? {
@@ -136,6 +168,8 @@ pub fn negotiate(
             None => free.push(taker),
         }
     }
+    // A stack that has left git remembers its takers, so that it can run again if they fail (see
+    // `succession`). A taker that is part of a release has proved good already.
     if scope.service.is_leaving() {
         plan.successors = exchange.successors(name);
         plan.successors.retain(|successor| !scope.cx.state.is_proven(successor));
@@ -146,7 +180,8 @@ pub fn negotiate(
     Ok(impossible)
 }
 
-/// Returns true if there are starts among `actions`, all of them as in the release, and no other steps.
+/// Returns true if `actions` start at least one container, each as the current release has it, and
+/// do nothing else.
 fn only_heals(plan: &Plan, actions: &[Action]) -> bool {
     let comparison = Comparison::new(plan, &plan.observation.record);
     let mut steps = actions.iter().filter(|action| action.step != Step::Nothing).peekable();
@@ -163,10 +198,13 @@ pub fn predict(
 ) -> Result<Blocked, Problem> {
     let name = scope.name();
     if scope.cx.previews_partner.get() {
+        // This service is being previewed as the partner of another. It assumes that all other
+        // services give way, and does not preview its own partners, which would never end.
         let leaving = partners::containers_of_others(scope.cx, name)?;
         return preflight::impossible(scope, plan, &plan.actions, &leaving);
     }
-    // Two services of one project see the same orphan, but only the first run will find it.
+    // Two services that share a compose project both plan to remove the same orphan. In a sync only
+    // the first run would find it, so only the first preview shows the removal.
     plan.actions.retain(|action| scope.cx.shared_projects.is_first_to_remove(action));
     let exchange = exchange(scope, plan, &plan.actions, predict_run)?;
     let mut impossible =
@@ -206,6 +244,8 @@ fn exchange(
     };
     let containers = &plan.observation.containers;
     let is_theirs = |container: &_| partners::is_of_another(cx, name, container);
+    // The full search lists every compose container of the host and may preview other services.
+    // Skip it if this run releases nothing, and needs nothing that another service may hold.
     if own.keeps_its_claims(containers)
         || !own.releases_any(containers) && !may_be_held(cx.clients, &own.needed(), is_theirs)?
     {
@@ -237,7 +277,8 @@ pub struct TakerWait {
 }
 
 impl TakerWait {
-    /// Waits for another run of `taker` to end. Returns the problem if it does not.
+    /// Waits for another run of `taker` to end. Returns the problem of the busy lock if that run
+    /// outlasts `TAKER_TIMEOUT`, and `None` once the lock is free.
     fn still_busy(&mut self, cx: &Context<'_>, taker: &str) -> Resumable<Option<Problem>> {
         let busy = busy(cx, taker);
         if busy.is_some() {
@@ -248,7 +289,7 @@ impl TakerWait {
     }
 }
 
-/// The problem of a service whose lock another run holds.
+/// Tries the lock of a service, and returns the problem if another run holds it.
 fn busy(cx: &Context<'_>, service: &str) -> Option<Problem> {
     cx.state.lock(service).err().filter(|problem| problem.trouble == Trouble::Busy)
 }

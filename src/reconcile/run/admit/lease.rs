@@ -1,4 +1,10 @@
-//! The lease of a run: takes a slot before a container stops. Changes no container.
+//! Makes hosts take turns at a change, so that they do not all go down or get a bad version at
+//! once.
+//!
+//! A service with a `lease` needs a slot from etcd or a FleetLock server before a container stops.
+//! Without a slot the run only heals: it keeps its last deployed version (the current release) up,
+//! and asks again at the next run. A host whose change fails keeps its slot, which stops the others
+//! from following. This is a check of the admit step, and changes no container.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +37,9 @@ pub fn take(
     }
     let Some(acting) = under_slot(plan, record, tried) else { return Ok(()) };
     let Err(mut problem) = slot(scope).take() else { return Ok(()) };
-    // If a change also waits for `renew accept`, this host's turn would not help.
+    // Waiting for a turn is normal, and reported as pending. It is reported as a refusal if it has
+    // lasted too long, or if a change also waits for `renew accept`, since this host's turn would
+    // not help then.
     let is_stuck = plan.actions.iter().any(|action| action.reason.needs_operator());
     if problem.trouble == Trouble::Pending && (is_stuck || has_waited_long(scope)) {
         problem.trouble = Trouble::Refused;
@@ -45,7 +53,8 @@ pub fn take(
     Ok(())
 }
 
-/// Predicts [`take`]. The plan stays whole: the same push may first reach the holder, and free its slot.
+/// Predicts [`take`] for a preview. The plan is not cut down if the slot is taken, because the same
+/// push may first reach the host that holds the slot, and free it.
 pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotForecast, Problem> {
     let acting = under_slot(plan, record, &[]);
     let mut forecast = slot(scope).foresee(acting.is_some())?;
@@ -58,14 +67,14 @@ pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Slot
     Ok(forecast)
 }
 
-/// The actions that remain and have their images, if one of them needs the slot.
+/// Returns the untried actions whose images are available, or `None` if none needs a slot.
 fn under_slot(plan: &Plan, record: &Record, tried: &[Action]) -> Option<Vec<Action>> {
     let mut acting = plan.remaining(tried);
     acting.retain(|action| action.step != Step::Nothing && plan.image_problem(action).is_none());
     acting.iter().any(|action| needs_slot(plan, record, action)).then_some(acting)
 }
 
-/// The refusal of a slot, because of which the run only heals.
+/// Returns the problem with which this run was refused a slot, if it was. The run then only heals.
 pub fn refusal(plan: &Plan) -> Option<&Problem> {
     plan.vetoes.of(Source::Lease).or(plan.vetoes.of(Source::Turn))
 }
@@ -77,7 +86,8 @@ fn has_waited_long(scope: RunScope<'_>) -> bool {
         scope.service.lease.iter().any(|it| matches!(it.url, LeaseUrl::FleetLock(_)));
     let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
     history.last.filter(|_| is_fleetlock).is_some_and(|last| {
-        // Unlike the gate or the data guard, a wait for a turn refuses actions but not the run.
+        // Recognise a wait for a turn in the last run: its actions were refused, but its result was
+        // not. A refusal by the gate or the data guard shows in the result too.
         let waits = last.result != Known(Outcome::Refused)
             && last.waits.iter().any(|wait| wait.reason == Known(Reason::Refused));
         last.error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::LeaseTaken)
@@ -85,8 +95,9 @@ fn has_waited_long(scope: RunScope<'_>) -> bool {
     })
 }
 
-/// Notes the `actions` whose results decide if the slot is given back. Call it just before they are
-/// applied, so that an action which was blocked or objected to cannot keep the slot.
+/// Notes in the slot's journal the `actions` whose results decide if the slot is given back. Call
+/// it just before they are applied, so that an action which was blocked, or to which `pre_script`
+/// has objected, cannot keep the slot.
 ///
 /// # Errors
 /// Fails if the journal cannot be read or written.
@@ -136,8 +147,8 @@ fn has_failed(plan: &Plan, action: &Action) -> bool {
     plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
 }
 
-/// Plans again as if a window were closed, and refuses what would still stop a working container.
-/// Returns true if anything was left out.
+/// Plans again with all changes deferred, as outside a deploy window, and refuses the actions that
+/// would still stop a working container. Returns true if anything was left out.
 fn only_heal(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -170,6 +181,7 @@ fn only_heal(
     Ok(left_out)
 }
 
+/// The name of a compose service in the slot's journal.
 pub fn journal_key(key: &ServiceKey) -> String {
     format!("{}/{}", key.project, key.service)
 }

@@ -1,6 +1,9 @@
-//! The obstacle of files of the host that stay behind when a stack's folder is renamed, since git does not move
-//! them. Docker would make an empty folder in place of a mounted one, and variables would fall to their defaults.
-//! Changes nothing.
+//! Blocks the first start of a stack in a renamed folder while a file that it needs has stayed
+//! behind in the old folder.
+//!
+//! After `git mv shop store`, an untracked `shop/.env` is still in `shop`, since git moves only
+//! what it tracks. The variables would fall to their defaults, and docker would make an empty
+//! folder in place of a mounted file. This is a check of the admit step, and changes nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -15,8 +18,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::storage::opened::path_of;
 use crate::stacks::stack::{Stack, declared};
 
-/// Finds the `actions` that would create the first containers in a new folder, if one of them lacks such a file.
-/// They all wait, or a part of the stack would run twice.
+/// Finds the `actions` that would create the first containers in the new folder, if one of them
+/// lacks a file that has stayed behind. They all wait, or a part of the stack would run twice.
 ///
 /// # Errors
 /// Fails if git cannot list its files.
@@ -49,8 +52,9 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
     Ok(arriving.into_iter().map(|key| (key, first.clone())).into_map())
 }
 
-/// The files below its folder that a `service` would read, and that neither git nor the host has there. The
-/// data guard asks about writable mounts.
+/// Lists the files that the compose service would read in the stack's folder, and that neither git
+/// nor the host has there. The paths are relative to that folder. Writable mounts are left to the
+/// data guard, which refuses a change that would leave data behind.
 fn lacking(stack: &Stack, service: &serde_json::Value, top: &Path) -> Vec<(PathBuf, Cause)> {
     let folder = stack.folder(top);
     let mounts = service["volumes"].as_array().into_iter().flatten();

@@ -1,5 +1,8 @@
-//! Keeps half of a release from being deployed while one of its images cannot be pulled. It only changes
-//! the plan.
+//! Keeps half of a release from being deployed while one of its images cannot be pulled.
+//!
+//! Two changes are tied if they only make sense together, as when a commit takes `api` and `worker`
+//! through the same step of version. If the new image of `api` is missing, `worker` waits too. This
+//! check of the admit step runs after the pulls, and only changes the plan.
 
 use crate::decide::effective_version::{EffectiveVersion, Why};
 use crate::decide::plan::{Action, Step};
@@ -9,7 +12,8 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
-/// Plans again without the changes that have a tie to a missing image. A rollback pulls no new one.
+/// Plans again without the changes that are tied to a missing image. A rollback pulls no new image,
+/// so there every image that would need a pull counts as missing.
 pub fn hold_tied(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -34,7 +38,7 @@ pub fn hold_tied(
     plan.revise(scope, tried)
 }
 
-/// Finds the `actions` that are held in this way.
+/// Finds the `actions` that wait because they are tied to a missing image.
 pub fn blocked(plan: &Plan, actions: &[Action]) -> Blocked {
     let mut blocked = Blocked::new();
     for key in actions.iter().filter(|action| action.step != Step::Nothing).map(Action::key) {

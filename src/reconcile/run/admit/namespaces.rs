@@ -1,4 +1,8 @@
-//! The obstacle of a namespace that renew's own container does not share with the host. Changes nothing.
+//! Blocks the changes that renew cannot carry out or verify because it runs in a container that
+//! lacks a namespace of the host.
+//!
+//! Without the host's network namespace, for example, `health.local_url` would not reach this host,
+//! and so could not verify a change. This is a check of the admit step, and changes nothing.
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};

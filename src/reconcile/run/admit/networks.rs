@@ -1,6 +1,8 @@
-//! The check of the networks that a plan has to recreate. Changes nothing.
+//! Vetoes the containers that need a changed network which cannot be recreated.
 //!
-//! It looks at all actions together, since a network goes only if every container on it does.
+//! A network gets a new definition, such as another subnet, only by being removed and created
+//! again, and it can be removed only if every container on it goes too. So this check of the admit
+//! step looks at all actions together, after the checks of single containers. It changes nothing.
 
 use super::blocked;
 use crate::decide::plan::{Action, ServiceKey};
@@ -12,7 +14,9 @@ use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 
-/// Vetoes what cannot be created because a network stays. That may keep a further network from going.
+/// Vetoes the compose services that cannot be created because a network has to stay as it is. Their
+/// old containers stay too, and may keep a further network from going, so the check repeats until
+/// it finds nothing new.
 pub fn veto(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) -> Result<(), Problem> {
     while has_any(plan) {
         let todo = blocked::expected(scope, plan, tried)?;
@@ -26,7 +30,8 @@ pub fn veto(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) -> Result<()
     Ok(())
 }
 
-/// Finds the `actions` that follow git onto an accepted network which cannot be recreated.
+/// Finds the `actions` that follow git onto a changed network which cannot be recreated. Only a
+/// change that was accepted counts, since the data guard refuses the others anyway.
 pub fn on_the_way_forward(
     scope: RunScope<'_>,
     Plan { target, observation, .. }: &Plan,
@@ -54,7 +59,7 @@ pub fn on_the_way_forward(
     Ok(blocked)
 }
 
-/// Finds the `actions` that cannot do with a network which a rollback has to leave as it is.
+/// Finds the `actions` whose fixed address lies outside a network that a rollback cannot recreate.
 fn on_the_way_back(
     scope: RunScope<'_>,
     Plan { target, observation, .. }: &Plan,
@@ -74,6 +79,7 @@ fn on_the_way_back(
     Ok(blocked)
 }
 
+/// Returns true if the plan creates a container in a project that has a changed network.
 fn has_any(Plan { target, observation, actions, .. }: &Plan) -> bool {
     actions.iter().filter(|action| action.makes()).any(|action| {
         let mut versions = [&target.desired, target.effective()].into_iter();

@@ -1,4 +1,9 @@
-//! The obstacle of a paused service that shares a namespace: nothing would repair it. Changes nothing.
+//! Keeps a container from being replaced while a paused service shares one of its namespaces.
+//!
+//! Suppose that `client` has `network_mode: "container:vpn"` and belongs to another service.
+//! Replacing `vpn` leaves `client` with a dead network. Normally the service of `client` gets a run
+//! right afterwards, which repairs that, but a paused service is not repaired. This is a check of
+//! the admit step, and changes nothing.
 
 use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Parent, Step};

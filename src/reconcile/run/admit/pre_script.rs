@@ -1,4 +1,6 @@
-//! Asks `pre_script` about a plan. Its objection is a veto on all stops.
+//! Runs the user's `pre_script`, which may prepare for a stop (by draining a host, say) or object
+//! to it. An objection vetoes every action that stops a running container. This is the last check
+//! of the admit step, so the script hears only of actions that have passed the other checks.
 
 use super::blocked;
 use crate::decide::plan::Action;
@@ -11,7 +13,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::snapshots::snapshot_need;
 use crate::reconcile::scripts::Scripts;
 
-/// Asks if a running container would stop in order to follow git, or for a snapshot.
+/// Runs the script, provided that a running container would stop to follow git or a snapshot is
+/// due.
 pub fn ask(scope: RunScope<'_>, plan: &mut Plan, applied: &mut Applied) -> Result<(), Problem> {
     let actions = blocked::expected(scope, plan, &applied.tried)?;
     let mut forward = actions.iter().filter(|action| !plan.target.restores(&action.key()));

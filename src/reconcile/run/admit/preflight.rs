@@ -1,4 +1,9 @@
-//! The checks that look at the plan of one service alone. Changes no container.
+//! The checks of the admit step that look at the plan of one service, and arrange nothing with
+//! other services. They run before any container stops, and change no container.
+//!
+//! `impossible` gathers every reason for which a new container is known to fail, such as a taken
+//! port or a file that cannot be updated. The other functions turn what the plan already shows into
+//! vetoes (reasons not to take an action), or wait for the repository.
 
 use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents, writers};
 use crate::decide::needs::Keys;
@@ -23,7 +28,8 @@ use crate::stacks::stack::containment::not_allowed;
 use crate::state::Record;
 use crate::wait::{LockWait, Resumable};
 
-/// Finds the handovers within the plan, and vetoes each side whose other side cannot change.
+/// Finds the handovers within the plan, in which one compose service gives a port, a name, an
+/// address or data to another. If one side cannot change, the other side gets a veto too.
 pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
     let (remaining, made) = (plan.remaining(tried), &plan.target.effective_stacks().list);
     let declared: &[Stack] = if scope.is_rollback() { &[] } else { &plan.target.stacks.list };
@@ -37,7 +43,9 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
     }
 }
 
-/// Enters what the planner and the gate have refused or deferred, so that its files stay.
+/// Adds vetoes for the changes that the planner or the quorum gate has refused or deferred, and
+/// chooses the files that may move. The containers stay as they are, so their files have to stay
+/// too.
 pub fn veto_refused(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -68,8 +76,8 @@ pub fn veto_refused(
     Ok(())
 }
 
-/// Waits while another run has the repository, if files are to move. The move takes the lock itself,
-/// and reports any failure.
+/// Waits while another run holds the lock of the repository, if files are to move. The step that
+/// moves them takes the lock itself, and reports any failure.
 pub fn await_repository(
     scope: RunScope<'_>,
     target: &Target,

@@ -1,5 +1,9 @@
-//! Waits for the `pre_start` hooks that a run finds running, after a kill or beside a compose by
-//! hand. Changes nothing.
+//! Waits for `pre_start` hooks that are running already when a run has made its plan. Changes
+//! nothing.
+//!
+//! Such a hook, a migration for example, was started by a renew that was killed, or by somebody who
+//! runs compose by hand. An action of the plan could disturb it, so the run waits and then plans
+//! again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +20,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
 use crate::wait::Resumable;
 
-/// The time that a compose by hand gets after a hook, to start the next one or the container.
+/// How long the wait goes on after a hook has ended, so that a compose that was run by hand can
+/// start the next hook or the container.
 const HANDOFF: Duration = Duration::from_secs(2);
 
 /// A wait for hooks. Its durations are monotonic times.
@@ -36,7 +41,8 @@ scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_
         }))
     }
 
-    /// Waits until the hooks have ended or are overdue. The apply step leaves the latter alone.
+    /// Waits until the hooks have ended or are overdue. The apply step leaves an overdue hook
+    /// alone.
     pub fn advance(&mut self, scope: RunScope<'_>, plan: &Plan) -> Resumable<()> {
         let (clients, hooks) = (scope.cx.clients, in_the_way(scope, plan)?);
         let now = clients.clock.monotonic();

@@ -1,5 +1,10 @@
-//! Keeps the runs of related services apart, so that neither is blamed for the other's change. The
-//! runs of unrelated services overlap. Changes nothing.
+//! Keeps the runs of related services from overlapping, so that neither is blamed for the other's
+//! change. Changes no container.
+//!
+//! While one run waits, for a health check say, other runs go ahead. But if `db` replaced its
+//! container while `shop`, which uses its network, is being verified, `shop` might fail and be
+//! rolled back. So each run tells the queue which resources it owns (may change) and uses, and
+//! waits for an unfinished run if one of the two owns a resource that the other owns or uses.
 
 use crate::decide::plan::{Parent, Step};
 use crate::reconcile::apply::changed_networks;
@@ -10,12 +15,15 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::providers::containers_of;
 
-/// Owned by a run that recreates a network, and used by all: a rollback needs the old subnet back.
+/// Stands for all subnets of the host. A run that recreates a network owns it and every run uses
+/// it, so that the old subnet is still free if a rollback needs it back.
 const SUBNETS: &str = "subnets";
-/// Owned by a run that needs consent to stop a container. Consent is for one change at a time.
+/// Owned by a run that needs the consent of `pre_script` or of its peers to stop a container. A
+/// consent is meant for one change at a time.
 const CONSENT: &str = "consent";
 
-/// Returns true if the run has to begin again after an unfinished run of its pass.
+/// Registers the resources of this run. Returns true if the run has to begin again once a related
+/// run of its pass has ended.
 pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     let queue = &scope.cx.queue;
     let is_settled = plan.observation.unproven.is_empty()
@@ -24,7 +32,8 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
         return false;
     }
     queue.occupy(scope.name(), resources(scope, plan));
-    // A run that takes over a port never waits: the giver has stopped, so that port is dead until then.
+    // A run that takes over a port never waits: the container that had the port has stopped
+    // already, so nobody serves the port until this run is done.
     !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
 }
 

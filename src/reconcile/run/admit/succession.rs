@@ -1,5 +1,11 @@
-//! A new folder has no release to go back to. If it fails, the stack that left to make way for it runs
-//! again, until git has another try. Changes no container.
+//! Lets a stack that has left git run again if the stack that replaces it fails.
+//!
+//! Suppose that a commit deletes the folder `nginx` and adds `caddy`, which takes over port 443. A
+//! new folder has no release to roll back to, so a failure of `caddy` would leave the port
+//! unserved. Before `nginx` is removed, its record (its state file) therefore notes `caddy` as a
+//! successor. Each later run of `nginx` reviews that note: `nginx` runs again while `caddy` is put
+//! off, as by a quarantine, and makes way when `caddy` gets another try. The note goes once `caddy`
+//! is part of a release. This module changes no container.
 
 use crate::config::Service;
 use crate::decide::plan::{Action, Step};
@@ -25,7 +31,8 @@ pub fn begin(record: &mut Record, successors: &[Successor]) {
     record.succession.get_or_insert(new).successors = successors.to_vec();
 }
 
-/// Decides if a stack that has made way runs again. Stores that unless the run is a preview.
+/// Decides at the start of a run if a stack that has made way runs again, and forgets the
+/// successors that need no stand-in any more. Stores the record unless the run is a preview.
 pub fn review(
     scope: RunScope<'_>,
     record: &mut Record,
@@ -46,7 +53,8 @@ pub fn review(
         else {
             return false;
         };
-        // Its containers are being verified, or were left in place.
+        // The successor's containers are being verified, or were left in place after a failure. The
+        // old stack cannot come back beside them.
         if cx.state.record(&successor.service).is_ok_and(|it| !it.attempts.is_empty())
             && !has_no_container(cx, successor)
         {
@@ -65,8 +73,9 @@ pub fn review(
     scope.lock.map_or(Ok(()), |lock| cx.state.store(lock, record))
 }
 
-/// Makes a renamed stack the successor of its old self, although they may share no port. The old
-/// containers stay while the new ones cannot be made.
+/// In the run of a stack whose folder was renamed, notes the stack in the new folder as its
+/// successor, even if no port passes between them. The old containers stay while the new ones
+/// cannot be created.
 pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictRun) {
     let RunScope { cx, service, .. } = scope;
     let Some(own) = service
@@ -102,7 +111,7 @@ pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictR
     }
 }
 
-/// The actions of another service, if all others release what it needs.
+/// Previews the actions of another service, assuming that all others release what it needs.
 pub(super) fn foreseen(
     cx: &Context<'_>,
     service: &Service,
@@ -118,6 +127,7 @@ fn is_put_off(actions: &[Action]) -> bool {
     actions.is_empty() || actions.iter().any(|it| it.reason.puts_off())
 }
 
+/// Puts the old release back into the record, so that the run heals its containers.
 fn bring_back(record: &mut Record, succession: &Succession) {
     for (project, past) in &succession.projects {
         let now = &mut record.projects.entry(project.clone()).or_default().services;
@@ -141,7 +151,8 @@ pub fn predecessors<'a>(scope: RunScope<'a>, record: &Record) -> Vec<(&'a Servic
     all
 }
 
-/// Gives those services a run after this one, which has gone back.
+/// After this service has gone back, gives each service that made way for it another run, in which
+/// the old stack can come back.
 pub fn recall_predecessors(scope: RunScope<'_>, record: &Record) {
     for (service, _) in predecessors(scope, record) {
         scope.cx.queue.run_again(scope.name(), service.name.as_str());

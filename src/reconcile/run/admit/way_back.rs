@@ -1,4 +1,11 @@
-//! The check of the way back. Nothing stops and no data moves unless the old release can be created.
+//! Checks that the old release can be created before a rollback by hand or a restore of data
+//! begins. Otherwise `renew rollback` could stop a working `db`, replace its data, and only then
+//! find that the old image is gone. Nothing stops and no data moves unless this check of the admit
+//! step passes.
+//!
+//! An order is a pending `renew rollback` or `renew restore`. A run rehearses it: it plans as if
+//! the order had taken effect, and checks that plan here. Data is due if a snapshot is waiting to
+//! be restored, which also happens when renew rolls back a failed change by itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -24,7 +31,7 @@ use crate::state::{DataCopy, OrderStage, Record};
 /// The result of the check.
 pub enum WayBack {
     Blocked,
-    /// Nothing is in the way. If data goes back, these containers make way for it.
+    /// Nothing is in the way. If data is restored, the `Clearing` names the containers that stop.
     Clear(Option<Box<Clearing>>),
 }
 
@@ -32,18 +39,20 @@ pub enum WayBack {
 pub struct Clearing {
     pub ties: DataTies,
     pub places: BTreeSet<PathBuf>,
-    /// The owners and their clients.
+    /// The compose services that own the data, and their clients.
     pub tied: Keys,
     /// The containers that mount the data.
     users: Users,
-    /// The compose services that lose their containers: those, and the ones of another version.
+    /// The compose services that lose their containers: the `users`, and the `tied` ones that run
+    /// another version than the release.
     pub removed: Keys,
-    /// All containers that stop, in that order.
+    /// All containers that stop, in the order in which they do.
     pub stopping: Vec<Container>,
 }
 
-/// Checks the way back of an order, or of data that is due. An obstacle is a veto on the order. A
-/// rollback that renew has begun by itself gets only a note, and goes on without the data.
+/// Checks that an order can be carried out, and that the data which is due can be restored. An
+/// obstacle vetoes an order as a whole. A rollback that renew has begun by itself gets only a note,
+/// and goes on without restoring the data.
 pub fn check(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -58,7 +67,8 @@ pub fn check(
     let clearing = Clearing::of(scope, plan, record)?;
     let mut obstacle = order.and(lease::refusal(plan)).cloned();
     obstacle = obstacle.or(find_obstacle(scope, plan, record, clearing.as_ref())?);
-    // Only an order asks the script. Other restores end a change to which it has just agreed.
+    // Only an order asks `pre_script`. Any other restore ends a change to which the script has just
+    // agreed.
     if let (None, Some(clearing), Some(_)) = (&obstacle, &clearing, order) {
         pre_script::ask_about(scope, plan, &clearing.actions(plan, record), applied)?;
         obstacle = plan.vetoes.on_stops().map(|(_, problem)| problem.clone());
@@ -79,7 +89,7 @@ pub fn check(
     Ok(WayBack::Blocked)
 }
 
-/// The copies that are to be restored.
+/// The snapshots, or data that an earlier restore has set aside, that are to be restored.
 pub fn due(record: &Record) -> impl Iterator<Item = &DataCopy> {
     record.data.copies.iter().filter(|copy| record.data.due.contains_key(&copy.path))
 }
@@ -105,6 +115,7 @@ fn find_obstacle(
     let needed = plan.actions.iter().filter(concerns).filter(|it| {
         it.step == Step::Recreate || it.makes() && (clearing.is_some() || !stays(it.key()))
     });
+    // Report a root cause if there is one, not an action that only waits for another.
     let first = needed
         .filter_map(|it| blocked.get(&it.key()))
         .min_by_key(|it| it.cause == Cause::NotReached);
@@ -132,7 +143,8 @@ impl Clearing {
         let ties = members.ties(&places)?;
         let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
         let users = Users::of(members.engine, &paths, |key| members.keys.contains(key))?;
-        // A client that only the later version has must stop too, and only the copy names it.
+        // A client that only the later version has must stop too, and only the snapshot's list of
+        // writers names it.
         let mut tied = ties.circle(&ties.owners(&places)).members;
         tied.extend(due(record).flat_map(|copy| &copy.writers).map(|(key, _)| key.clone()));
         tied.retain(|key| members.keys.contains(key));
@@ -153,7 +165,8 @@ impl Clearing {
         Ok(Some(Clearing { ties, places, tied, users, removed, stopping }))
     }
 
-    /// The actions of the plan, with the compose services that are created anew as they were.
+    /// The actions of the plan, plus a recreation of each compose service that the restore removes
+    /// although its version does not change.
     fn actions(&self, plan: &Plan, record: &Record) -> Vec<Action> {
         let mut actions = plan.actions.clone();
         for action in
@@ -167,6 +180,8 @@ impl Clearing {
         actions
     }
 
+    /// Finds the reason why the data cannot be restored, or a removed container could not come
+    /// back.
     fn obstacle(
         &self,
         scope: RunScope<'_>,
@@ -193,7 +208,8 @@ impl Clearing {
         if let Some(job) = self.stopping.iter().find(is_job) {
             return refuse(format!("the job {} runs on the data", job.name), "wait for it");
         }
-        // If renew was killed, a reboot may have started the held clients, whose writes would be lost.
+        // Some clients are held (kept stopped) while the data may still go back. If renew was
+        // killed, a reboot may have started them, and a restore would lose what they have written.
         let (members, taken) =
             (plan.members(scope)?, due(record).map(|it| it.taken).min().unwrap_or_default());
         if let Some(client) =

@@ -1,5 +1,24 @@
-//! Keeps a new container off data that another still writes, unless git declares it for both. The engine
-//! refuses a second user of a port, but it lets two databases ruin one folder. Changes no container.
+//! Keeps a new container off data that another container still writes, unless git declares the data
+//! for both. Data is a volume, or a host path with the folders above and below it.
+//!
+//! Suppose that a commit moves `db` to another stack, with the same folder, and that the removal of
+//! the old `db` has to wait. The engine refuses a second user of a port, but it lets two databases
+//! ruin one folder. So the new `db` (the taker) waits until the old one (the writer) has let go. A
+//! stopped writer still counts, because somebody may start it.
+//!
+//! The admit step asks this for each mount that the taker's present containers lack. The rule
+//! depends on how the taker comes to the data:
+//!
+//! - A newcomer gets the data for the first time. It waits for each writer that renew has deployed
+//!   and for which git does not declare the data.
+//! - An old release (a version that was deployed before) comes back, by a rollback or by healing,
+//!   on data that git no longer gives it. It waits for a writer that has taken the data over since.
+//! - A returner gets its former data from git again, as after a revert. It waits for such a writer
+//!   only if git does not declare the data for that writer too.
+//!
+//! Mounts alone do not show if a writer has taken data over or has always shared it. So before a
+//! compose service gets new data, `note_arrivals` stores who else writes that data. This module
+//! changes no container.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +59,10 @@ pub fn blocked(
     Ok(blocked)
 }
 
-/// Adds a veto of its own for each of those waits that only a person can end. The actions of other
-/// services are `foreseen`.
+/// Adds a `Source::Writer` veto for each wait for a writer that only a person can end, as when the
+/// writer's change is refused. That veto is shown in preference to the preflight's, and tells the
+/// wait from one that a later run ends by itself. `foreseen` previews the actions of another
+/// service.
 pub fn veto_lasting(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -70,7 +91,8 @@ pub fn veto_lasting(
     Ok(())
 }
 
-/// Stores beside whom the `actions` begin to write data.
+/// Stores an arrival for each piece of data that the `actions` give to a compose service for the
+/// first time. It names the other compose services that share the data at this moment.
 pub fn note_arrivals(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -88,7 +110,8 @@ pub fn note_arrivals(
         for data in new {
             let others = found.iter().filter(|(_, theirs)| theirs.overlaps(&data));
             let mut beside = BTreeSet::from_iter(others.map(|(container, _)| container.key()));
-            // In its own service, git says who shares the data. A giver may still be there.
+            // Within this service, git says who shares the data, and the containers do not: one
+            // that is about to give the data up may still be there.
             beside.retain(|other| !plan.actions.iter().any(|it| it.belongs_to(other)));
             let own = plan.target.desired.services().map(|(other, _)| other);
             beside.extend(
@@ -110,16 +133,17 @@ struct Wait {
     writer: ServiceKey,
     /// The data as the writer mounts it.
     data: Data,
-    /// The service that has the writer; `None` if that has left the configuration.
+    /// The service that has deployed the writer; `None` if that service has left the configuration.
     owner: Option<String>,
     kind: Kind,
 }
 
+/// The reason why the taker may not share the data with the writer.
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
     /// Git does not declare the data for the writer.
     Undeclared,
-    /// It is not known if git does, since the files of the writer do not resolve.
+    /// The writer's compose files do not resolve, so it is unknown if git declares the data for it.
     Unresolved,
     /// The taker is of an old release, and the writer has taken the data over from it.
     TakenOver,
@@ -143,7 +167,7 @@ impl Wait {
         Problem::engine(Cause::NotReached, message, way_out)
     }
 
-    /// The advice, if these are the `actions` of the writer's service.
+    /// Advises how to end the wait. `actions` are those of the writer's service.
     fn way_out(&self, scope: RunScope<'_>, actions: &[Action]) -> String {
         let reason = actions.iter().find(|it| it.belongs_to(&self.writer)).map(|it| it.reason);
         let (remove, other) =
@@ -174,9 +198,11 @@ impl Wait {
             return true;
         };
         let Some(action) = actions.iter().find(|action| action.belongs_to(&self.writer)) else {
-            // Its profile is off, unless its service has no plan at all.
+            // The plan has no action for the writer, so its profile is off and no run will touch
+            // it. An empty plan only means that its service could not be planned.
             return !actions.is_empty();
         };
+        // A refusal by the quorum gate ends when the peers recover. Any other needs a person.
         let needs_consent = |action: &Action| {
             action.reason == Reason::Refused && action.gist != Gist::Obstacle(QUORUM.to_owned())
         };
@@ -184,7 +210,8 @@ impl Wait {
             _ if action.step != Step::Nothing && action.step != Step::Start => false,
             Reason::Refused => needs_consent(action),
             Reason::Blocked | Reason::Paused | Reason::Unverified => false,
-            // Its removal may wait for a compose service that needs it.
+            // The writer's removal may be waiting for another compose service that needs the
+            // writer, so it also counts if the change of another one needs a person.
             Reason::Deferred | Reason::Missing | Reason::Stopped => {
                 actions.iter().any(|it| needs_consent(it) || it.reason == Reason::Quarantined)
                     || has_waited_for_person(cx, owner, &self.writer)
@@ -210,7 +237,8 @@ impl Wait {
     }
 }
 
-/// Returns true if the last run of a service has left a compose service to a person, as for an approval.
+/// Returns true if the last run of a service found that a compose service waits for a person, as
+/// for an approval.
 fn has_waited_for_person(cx: &Context<'_>, service: &str, key: &ServiceKey) -> bool {
     let positions = Compared::of(&cx.state, service).unwrap_or_default().positions;
     positions.iter().any(|(own, position)| {
@@ -218,7 +246,7 @@ fn has_waited_for_person(cx: &Context<'_>, service: &str, key: &ServiceKey) -> b
     })
 }
 
-/// The search for the waits of some actions.
+/// The search for the writers that some actions have to wait for.
 struct Search<'a> {
     scope: RunScope<'a>,
     plan: &'a Plan,
@@ -228,6 +256,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Sorts the data that each new container adds into the three cases of the module's head, and
+    /// lists the waits of each case.
     fn waits(&self) -> Result<Vec<Wait>, Problem> {
         let (Plan { target, observation, .. }, mut waits) = (self.plan, Vec::new());
         for taker in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
@@ -250,7 +280,7 @@ impl Search<'_> {
         Ok(waits)
     }
 
-    /// The waits of a compose service to which git gives this new `data`.
+    /// Lists the waits of a `taker` to which git gives this `data` for the first time.
     fn of_newcomer(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
         let mut waits = Vec::new();
         for (container, data) in self.staying_writers(taker, data)? {
@@ -260,7 +290,8 @@ impl Search<'_> {
                 waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
             }
         }
-        // A writer that has lost its container is healed from its release in this very run.
+        // The engine does not list a writer that has lost its container, but this very run may heal
+        // it from its release, with a mount that git has dropped.
         let target = &self.plan.target;
         for writer in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
             let is_healed = |place: &&Data| {
@@ -275,7 +306,8 @@ impl Search<'_> {
         Ok(waits)
     }
 
-    /// The waits of a compose service that comes back on `data` which git gives it again, as after a revert.
+    /// Lists the waits of a `taker` that comes back on `data` which git gives it again, as after a
+    /// revert. It may join a writer for which git declares the data too.
     fn of_returner(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
         let undeclared = |wait: Wait| {
             let kind = self.lack_of_declaration(&wait.writer, &wait.data, wait.owner.as_deref())?;
@@ -284,7 +316,7 @@ impl Search<'_> {
         Ok(self.of_old_release(taker, data)?.into_iter().filter_map(undeclared).collect())
     }
 
-    /// The waits of a compose service that comes back on `data` which git no longer gives it.
+    /// Lists the waits of a `taker` that comes back on `data` which git no longer gives it.
     fn of_old_release(&self, taker: &ServiceKey, data: &[Data]) -> Result<Vec<Wait>, Problem> {
         let (mut waits, kind) = (Vec::new(), Kind::TakenOver);
         for (container, theirs) in self.staying_writers(taker, data)? {
@@ -295,7 +327,8 @@ impl Search<'_> {
                 waits.push(Wait { taker: taker.clone(), writer, data: theirs, owner, kind });
             }
         }
-        // The one that has taken it over may get a lost container back in this very run.
+        // The compose service that has taken the data over may have lost its container, so that the
+        // engine does not list it, and get a new one in this very run.
         let Plan { target, observation, .. } = self.plan;
         for writer in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
             let past = observation.record.service(&writer).filter(|_| writer != *taker);
@@ -312,8 +345,9 @@ impl Search<'_> {
         Ok(waits)
     }
 
-    /// Returns true if a `writer` has come to some `data` later than a `former` one, and not beside it.
-    /// That is assumed if the arrivals cannot be read.
+    /// Returns true if `writer` has taken `data` over from `former`, which mounts `places`: the
+    /// writer has an arrival on the data, and neither of the two has arrived beside the other. A
+    /// takeover is assumed if the arrivals cannot be read.
     fn has_taken_over(
         &self,
         (writer, data): (&ServiceKey, &Data),
@@ -331,7 +365,8 @@ impl Search<'_> {
             && !of_former.any(|it| it.beside.contains(writer))
     }
 
-    /// The other containers that can write some `data`, and that do not let go of it in this pass.
+    /// Lists the containers of other compose services that can write some of this `data`, and that
+    /// do not let go of it in this pass.
     fn staying_writers(
         &self,
         taker: &ServiceKey,
@@ -353,8 +388,13 @@ impl Search<'_> {
         Ok(found)
     }
 
-    /// The service that has deployed a container, or `Some(None)` if that is gone and so are its files. A
-    /// container that is not renew's business has none, and neither has a job that has completed.
+    /// Finds the service that has deployed a container.
+    ///
+    /// - `Some(Some(name))`: a service of this host. A running orphan in this plan counts as its
+    ///   own.
+    /// - `Some(None)`: the service has left the configuration, and its compose files have left git.
+    /// - `None`: the container holds nobody up, because it is not renew's business or is a job that
+    ///   has completed.
     fn deployer_of(&self, container: &Container) -> Result<Option<Option<String>>, Problem> {
         let (cx, key) = (self.scope.cx, container.key());
         let is_over = matches!(container.state, State::Exited | State::Created | State::Dead);
@@ -396,7 +436,8 @@ impl Search<'_> {
         if has_data(&self.plan.target.stacks.list, writer, data) {
             return None;
         }
-        // Another service than its owner may be about to take it over, so that one is only asked first.
+        // A declaration by any service counts, since the writer may be about to move to another
+        // service. Its present owner is only asked first.
         let mut others =
             Vec::from_iter(cx.config.here().filter(|it| it.name != self.scope.service.name));
         others.sort_by_key(|other| Some(other.name.as_str()) != owner);
@@ -419,8 +460,8 @@ fn has_data(stacks: &[Stack], key: &ServiceKey, data: &Data) -> bool {
     })
 }
 
-/// Returns true if the target has a compose file that a container was made from. Its stack has then only
-/// left the configuration, and somebody runs it by hand.
+/// Returns true if the commit being deployed has a compose file that a container was made from. The
+/// container's stack has then only left the configuration, and somebody runs it by hand.
 fn has_file_in_git(cx: &Context<'_>, container: &Container) -> Result<bool, Problem> {
     let files = container.compose_files();
     let inside = files.iter().filter_map(|file| file.strip_prefix(cx.git.top()).ok()?.to_str());
