@@ -1,6 +1,10 @@
 //! Checks, before any container stops, that the name, image, networks, volumes, paths and ports of
-//! each new container are available. Runs only if one is to be created or started.
-//! Changes nothing.
+//! each new container are available.
+//!
+//! If a commit gives `web` a port that is taken, compose would remove the old container and only
+//! then fail to start the new one. The preflight reports `web` as blocked instead, and the old
+//! container serves on. A compose service under check is called a candidate. The checks run only if
+//! a container is to be created or started, and change nothing.
 
 pub mod accepted;
 pub mod changed_networks;
@@ -51,7 +55,8 @@ impl Preflight<'_> {
         for action in self.actions.iter().filter(|action| action.starts_again()) {
             blocked.extend(vanished::check_start(self, action)?.map(|found| (action.key(), found)));
         }
-        // A service that needs the container of a blocked service is blocked too.
+        // A compose service that needs the container of a blocked one is blocked too. Repeat until
+        // the whole chain is found.
         loop {
             let before = blocked.len();
             for candidate in self.candidates() {

@@ -1,5 +1,9 @@
-//! Checks refusals against what an operator accepted. An acceptance ends when its danger is gone, and
-//! that of a moved mount also when the old version returns to the old place.
+//! Keeps track of the refusals that an operator has overridden with `renew accept`.
+//!
+//! The data guard refuses a change that would leave data behind, such as moving the mount of `db`
+//! to another folder. The record (the service's state file) stores each acceptance as the
+//! fingerprint of its refusal. An acceptance must not cover a later change, so it ends when its
+//! refusal is gone. That of a moved mount also ends when the old version returns to the old place.
 
 use std::collections::BTreeSet;
 
@@ -25,8 +29,9 @@ pub fn refuses(
             && withholds(actions, desired, &memory(), &observation.observed)
 }
 
-/// Returns the acceptances whose danger still exists after a run. The others were used up, or no
-/// longer match git or the containers. The planner does not know the dangers to `written` files.
+/// Returns the acceptances whose refusal still applies after a run. The others were used up, or no
+/// longer match git or the containers. `written` are the refusals to replace files that were
+/// written on this host, which the planner does not know.
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
@@ -53,12 +58,12 @@ pub fn use_mounts(record: &mut Record, key: &ServiceKey) {
     record.pending.consent.used.extend(own.cloned());
 }
 
-/// Ends the used consents to the mounts of a compose service, whose old version is about to run again. Nobody
-/// has agreed to leave behind what that writes from now on.
+/// Ends the acceptances that a compose service has used to move its mounts, because its old version
+/// is about to run again. Nobody has agreed to leave behind what that version writes from then on.
 pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
     let mut ended = used_mounts(record, key);
     let consent = &mut record.pending.consent;
-    // A commit has accepted its dangers as a whole.
+    // An acceptance that was given in a commit covers its refusals as a whole, so they all end.
     if let Some(given) = consent.given.as_ref().filter(|it| !it.dangers.is_disjoint(&ended)) {
         ended.extend(given.dangers.iter().cloned());
         consent.end();

@@ -1,5 +1,9 @@
-//! Checks the networks whose definition a run changes, which have to be removed and created anew. The way
-//! forward and the way back pass the same checks. Changes nothing.
+//! Checks if a network whose definition has changed can be recreated. Changes nothing.
+//!
+//! Docker cannot give an existing network another subnet, say, so the network has to be removed and
+//! created anew. That fails if a container stays attached, or if another network has the subnet,
+//! and it has to be known before the first container stops. A change and its rollback pass the same
+//! checks.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +24,14 @@ pub struct ChangedNetwork {
     pub danger: Danger,
     /// The compose services on it that get new containers.
     pub members: Vec<String>,
-    /// True if one of them gets the definition of its release.
+    /// True if one of the `members` gets the definition of its current release, and not git's.
     pub goes_back: bool,
     pub renewal: Renewal,
 }
 
 /// What it takes to give a network its new definition.
 pub enum Renewal {
-    /// Nothing of this name has to go.
+    /// No existing network has to be removed.
     Free,
     /// This network has to be removed.
     Removal(NetworkInspected),
@@ -87,7 +91,8 @@ pub fn key_of(danger: &Danger) -> &str {
     danger.topology.trim_start_matches("network ")
 }
 
-/// Finds the compose services whose fixed address a `network` lacks, which stays for this `reason`.
+/// Finds the compose services that need a fixed address outside the subnets of `network`. `reason`
+/// says why the network cannot be recreated.
 pub fn stranded(
     preflight: &Preflight<'_>,
     network: &NetworkInspected,
@@ -127,13 +132,15 @@ pub fn leaving<'a>(
     leaving
 }
 
-/// A network does not list a container between two of its restarts.
+/// Returns true if a container is attached to a network. Both sides are asked, because a network
+/// does not list a container between two of its restarts.
 pub fn is_in(container: &Container, network: &NetworkInspected) -> bool {
     network.containers.contains_key(&container.id)
         || container.networks.iter().any(|it| it.name == network.name)
 }
 
-/// Returns true if the containers have moved to a network of another name, so that this one has not changed.
+/// Returns true if none of the leaving containers is in `network`. They have then moved to a
+/// network of another name, so that this one has not changed.
 fn was_left_behind(network: &NetworkInspected, leaving: &Leaving<'_>) -> bool {
     let mut containers = leaving.values().flatten().peekable();
     containers.peek().is_some() && containers.all(|container| !is_in(container, network))

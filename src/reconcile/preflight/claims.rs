@@ -1,5 +1,10 @@
-//! Resources that only one container can have at a time, as containers have them and as definitions
-//! ask for them. Changes nothing.
+//! Defines a claim: a resource that only one container can have at a time, such as host port 443, a
+//! container name, a fixed address, or data that it writes.
+//!
+//! The functions here say which claims a container has, and which ones a definition (the entry of a
+//! compose service in the resolved stack) asks for. Comparing the two shows conflicts before a
+//! container stops, and handovers, in which a claim passes from one container to another. Changes
+//! nothing.
 
 pub(super) mod addresses;
 pub(super) mod holders;
@@ -47,7 +52,8 @@ impl Claim {
         }
     }
 
-    /// Like [`Claim::is_of`], but a port has to be its own on every address. Nobody else has it then.
+    /// Like [`Claim::is_of`], but the container has to have a port on every address that the claim
+    /// asks for. No other container can have the port then.
     pub fn is_exactly_of(&self, container: &Container) -> bool {
         match self {
             Claim::Port(port) => port.is_among(&container.ports),

@@ -1,5 +1,6 @@
-//! Checks that the engine has the runtime and the device drivers of a new container. A check passes
-//! if the engine does not report what it has.
+//! Checks that the engine has the runtime and the device drivers that a new container asks for,
+//! such as `runtime: runsc` or a GPU. Otherwise the old container would be removed for one that
+//! cannot start. A check passes if the engine does not report what it has.
 
 use std::collections::BTreeSet;
 
@@ -63,8 +64,11 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
     })
 }
 
-/// Refuses a new container for which compose would drop a device. It takes a CDI name for a path, so that
-/// the container cannot start. Without its GPU it does start, which harms only if the present one has it.
+/// Refuses a new container if the installed compose is too old to pass one of its devices on.
+///
+/// Such a compose takes a CDI name for a path, so that the container cannot start. It also ignores
+/// `gpus`. The container then starts without a GPU, which is refused only if the present container
+/// has one.
 ///
 /// # Errors
 /// When the engine does not answer.

@@ -1,5 +1,8 @@
-//! Detects a stack that already runs under another project name, or in a swarm. A second copy would
-//! write the same data.
+//! Detects, before the first container of a compose service is created, that its stack already runs
+//! under another project name or in a swarm.
+//!
+//! If somebody started the stack with `docker compose -p old up`, renew would not see those
+//! containers as its own, and a second `db` would write the same data.
 
 use super::claims::holders::mounting;
 use super::lookup::{Candidate, Preflight};

@@ -1,6 +1,9 @@
-//! Finds the compose services that mount the git directory or the state directory. A container that
-//! can write one of them is root on the host at the next run; one that can read them learns the
-//! host's secrets. Refuses nothing itself.
+//! Finds the compose services that mount the git directory or renew's state directory, as a mount
+//! of the whole working tree does. That is called an exposure.
+//!
+//! A container that can write one of these directories is root on the host at the next run, and one
+//! that can read them learns the host's secrets. This module refuses nothing itself: it tells the
+//! planner, which refuses write access until an operator accepts it.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

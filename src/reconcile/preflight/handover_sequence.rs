@@ -1,5 +1,10 @@
-//! Finds and orders the handovers within a plan: a port, a name, an address or data that one
-//! compose service gives up and another takes. Changes nothing.
+//! Finds and orders the handovers within the plan of one service. Changes nothing.
+//!
+//! In a handover, one compose service (the giver) releases a port, a name, an address or data, and
+//! another (the taker) gets it, as when a commit moves port 80 from `web` to `proxy`. `web` then
+//! has to be replaced before `proxy` starts, whatever `depends_on` says, and must keep the port if
+//! `proxy` cannot be created. A `Turn` describes one such handover. Those between different
+//! services are in `reconcile::handover`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +27,9 @@ pub const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run
 /// A handover of a resource between two compose services of the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turn {
-    /// The service that needs the resource.
+    /// The compose service that needs the resource.
     pub taker: ServiceKey,
-    /// The service that has the resource, and no longer needs it once it is replaced.
+    /// The compose service that has the resource, and no longer needs it once it is replaced.
     pub giver: ServiceKey,
     /// The resource, described for a message.
     pub what: String,
@@ -36,7 +41,7 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// Returns the two services in the order of their creation.
+    /// Returns the two compose services in the order of their creation.
     fn in_order(&self) -> (&ServiceKey, &ServiceKey) {
         match self.taker_first {
             true => (&self.taker, &self.giver),
@@ -45,8 +50,9 @@ impl Turn {
     }
 }
 
-/// Lists the handovers of a plan. Includes takers that are put off, so that their givers wait too;
-/// only the `target` has their new definitions.
+/// Lists the handovers of a plan whose containers are created from `stacks`. A taker whose change
+/// is put off is included, so that its giver waits too. Its new definition is only in `target`, the
+/// stacks as git has them.
 pub fn turns(
     stacks: &[Stack],
     target: &[Stack],
@@ -80,8 +86,9 @@ pub fn turns(
     turns
 }
 
-/// Lists the data that `taker` will write for the first time while another service writes it, with
-/// that service. The record counts too: a taker without a container may have shared the data.
+/// Lists the data that `taker` will write for the first time while another compose service writes
+/// it, each with that writer. Data that the taker has in its current release is not new: a taker
+/// that has lost its container may have shared it all along.
 pub fn new_data(
     taker: &ServiceKey,
     stack: &Stack,
@@ -177,8 +184,8 @@ pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Depe
     all
 }
 
-/// Splits the units of one project into rounds that follow the order of the handovers. The units
-/// of a cycle share the last round.
+/// Splits the `units` of one project (groups of compose services that change together) into rounds
+/// that follow the order of the handovers. The units of a cycle share the last round.
 pub fn rounds<'n>(
     units: Vec<Vec<&'n str>>,
     turns: &[Turn],
@@ -207,8 +214,8 @@ pub fn rounds<'n>(
     rounds
 }
 
-/// Lists the other services whose change makes sense only with that of `keys`: their dependents
-/// and handover partners, transitively.
+/// Lists the other compose services whose change makes sense only with that of `keys`: their
+/// dependents and handover partners, transitively.
 pub fn bound_to(
     keys: &BTreeSet<ServiceKey>,
     depends_on: &BTreeMap<String, Dependencies>,

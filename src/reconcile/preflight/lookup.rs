@@ -1,5 +1,6 @@
-//! The inputs of the preflight checks, and the lookups that they share. Lists the containers and
-//! the networks of the host at most once.
+//! Holds the inputs of the preflight, which checks before any container stops that the new ones can
+//! be created, and the lookups that its checks share. The containers and the networks of the host
+//! are listed on first use and at most once, however many compose services are checked.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;

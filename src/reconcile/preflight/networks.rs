@@ -1,5 +1,6 @@
-//! Checks the networks and volumes of a new container. External ones must exist, and compose must
-//! be able to create the others.
+//! Checks the networks and volumes of a new container before the old one stops. An external network
+//! or volume must exist, or be created in time by another stack (its provider). Compose must be
+//! able to create the other networks: their names and subnets have to be free.
 
 use serde_json::Value;
 
@@ -76,7 +77,8 @@ fn absent(
 ) -> Option<Problem> {
     let needs = format!("{} needs the external {kind} {name}", candidate.name());
     let cause = if kind == "network" { Cause::NetworkMissing } else { Cause::VolumeMissing };
-    // Advise creating it by hand only if that gets in no provider's way.
+    // Advise creating it by hand only if no stack creates it, since it would be in that stack's
+    // way.
     let Some(provider) = providers::find(preflight, kind, name) else {
         let resolution = create_by_hand(kind, name);
         return Some(Problem::engine(cause, format!("{needs}, which does not exist"), resolution));
@@ -91,7 +93,8 @@ pub(crate) fn create_by_hand(kind: &str, name: &str) -> String {
     format!("`docker {kind} create {name}`{restore}")
 }
 
-/// Reports another network that occupies the subnet of a new `network`, which the compose service `name` needs.
+/// Reports another network that occupies the subnet of a new `network`, which the compose service
+/// `name` needs.
 pub(super) fn check_subnet(
     preflight: &Preflight<'_>,
     name: &str,
@@ -112,8 +115,9 @@ pub(super) fn check_subnet(
     Ok(Some(Problem::engine(Cause::SubnetTaken, message, resolution)))
 }
 
-/// Finds a network of another `name` that occupies a subnet of `definition` and keeps it. The host's routes do not
-/// matter: the engine checks them only when it chooses a subnet itself (moby `libnetwork/ipam`).
+/// Finds a network, other than `name`, that occupies a subnet of `definition` and keeps it. The
+/// host's routes do not matter: the engine checks them only when it chooses a subnet itself (moby
+/// `libnetwork/ipam`).
 fn holder_of_subnet<'p>(
     preflight: &'p Preflight<'_>,
     name: &str,

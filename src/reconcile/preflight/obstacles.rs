@@ -1,5 +1,23 @@
-//! Selects the planned actions that are possible now and those that need not wait for a pull, and
-//! merges the plans from before and after the pull. Pure.
+//! Selects the planned actions that can be carried out now. Pure.
+//!
+//! A check vetoes single actions, but leaving out only those could deploy half of a change. Suppose
+//! that the new image of the one-shot `migrate` cannot be pulled. `web` waits for `migrate` to
+//! complete, so `web` must stay too. The failed pull also keeps the service's mounted files at
+//! their old version. If the commit changes `nginx.conf`, `proxy` must stay as well, or its new
+//! definition would run on the old file. A `cache` that has only stopped is still started.
+//!
+//! `possible` follows these consequences in an order in which each step builds on the one before:
+//!
+//! - An action is stuck if it has a veto, or needs a file that was not updated (an unmoved file).
+//! - An orphan (a container that git no longer declares) stays while anything in its project is
+//!   stuck. So its heir, the compose service that takes over its data, is stuck too.
+//! - An action waits for a stuck dependency, and containers that share a namespace or volumes
+//!   change together or not at all.
+//! - A renamed project moves as a whole, which can only be judged once all the rest is known.
+//!
+//! Two more functions deal with pulls, which can take long. `before_pull` selects the containers
+//! that can be started without waiting for them. `replanned` merges the plan from after the pulls
+//! with the earlier one, so that the report still shows what was started and pulled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +34,14 @@ use crate::state::Record;
 pub struct Obstacles<'a> {
     /// The vetoes of the run.
     pub vetoes: &'a Vetoes,
-    /// Files that did not move.
+    /// The paths of the working tree that are not yet as the commit being deployed has them.
     pub unmoved: &'a Unmoved,
-    /// Files of the host for which git has other content. They are there, although no record may have them.
+    /// Files that keep the host's content although git has other content. They exist, and so can be
+    /// mounted, even if the record does not list them.
     pub contested: &'a Unmoved,
     /// The state that the stacks declare.
     pub desired: &'a Desired,
-    /// The record of the service.
+    /// The state file of the service, which describes its current release.
     pub record: &'a Record,
     /// The dependencies between compose services, by project.
     pub depends_on: BTreeMap<String, Dependencies>,
@@ -46,9 +65,11 @@ impl Obstacles<'_> {
         wait.is_some_and(Wait::restores)
     }
 
-    /// Returns true if the containers would get files of another commit than their definition. A
-    /// container may be healed with the files that it had. It never mounts a missing path, because
-    /// docker would create an empty directory there.
+    /// Returns true if an action has to wait because a file that it mounts is unmoved.
+    ///
+    /// A change waits, since its containers would get files of another commit than their
+    /// definition. A container may be healed with the files that it had. But it never mounts a path
+    /// that may be missing, because docker would create an empty directory there.
     pub fn waits_for_files(&self, action: &Action) -> bool {
         if self.is_restored(action) {
             return false;
@@ -74,7 +95,9 @@ impl Obstacles<'_> {
         }
     }
 
-    /// Returns true if only the moved tag of a compose service has failed. That holds only new images.
+    /// Returns true if the quarantined version of a compose service differs from its release only
+    /// in the image that a registry has put behind the same tag. Such a failure holds up only the
+    /// new images of its dependents, and not their other changes.
     fn has_failed_by_tag(&self, key: &ServiceKey) -> bool {
         let versions = self.record.last_quarantine(key).zip(self.record.service(key));
         versions.is_some_and(|(failed, good)| {
@@ -90,7 +113,8 @@ impl Obstacles<'_> {
         stuck: &BTreeSet<ServiceKey>,
         observed: &Observed,
     ) -> bool {
-        // The new container would run without its dependency, and the change would be blamed.
+        // `stops` is true if a change replaces a running container. While a dependency is down, the
+        // new container would run without it, and the change would be blamed for the failure.
         let stops =
             action.follows() && !self.is_restored(action) && observed.is_running(&action.key());
         let of_project = self.depends_on.get(&action.project);
@@ -99,7 +123,8 @@ impl Obstacles<'_> {
             let dependency = ServiceKey::new(&action.project, name);
             let must_complete = *condition == Condition::Completed;
             let is_needed = must_complete || stops && !observed.is_running(&dependency);
-            // A one-shot that failed has not completed, although it has no action now.
+            // A one-shot whose new version has failed has not completed. It has no action in this
+            // plan, so it is not among the `stuck` ones, and is recognised by its wait.
             let wait = self.restored.and_then(|waits| waits.get(&dependency));
             let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
                 && (action.reason == Reason::Image || !self.has_failed_by_tag(&dependency));
@@ -108,7 +133,8 @@ impl Obstacles<'_> {
     }
 }
 
-/// Selects the actions that are possible, permitted by `may`, and not yet `tried`.
+/// Selects the actions that are possible, permitted by `may`, and not yet `tried`. A tried action
+/// counts as possible for those that need it.
 pub fn possible(
     planned: &[Action],
     obstacles: &Obstacles<'_>,
@@ -120,7 +146,9 @@ pub fn possible(
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
     let mut stuck: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
-    // An orphan stays beside anything that is stuck, and so it goes on writing its data.
+    // An orphan goes on writing its data if `may` forbids its removal, or if anything in its
+    // project is stuck. Its heir must not start beside it then. A stuck heir can keep a further
+    // orphan in place, hence the loop.
     while let Some((heir, _)) = obstacles.heirs.iter().find(|(heir, orphan)| {
         let is_vetoed =
             find(planned, orphan).is_some_and(|removal| !done(removal) && !may(removal));
@@ -131,7 +159,7 @@ pub fn possible(
     }
     let mut todo = together(planned, obstacles.desired, observed, |action: &Action| {
         let waits = action.makes() && obstacles.waits_for_dependency(action, &stuck, observed);
-        // An orphan may be the blocked service under its old name.
+        // An orphan may be a stuck compose service under its old name, so it keeps serving.
         let stays = action.reason == Reason::Orphan
             && stuck.iter().any(|key| key.project == action.project);
         let is_able = obstacles.allow(action) && !stuck.contains(&action.key());
@@ -198,6 +226,8 @@ pub fn before_pull(
     early
 }
 
+/// Returns true for a start that needs no pull. If the start has to create a container, that must
+/// mount no unmoved file and belong to no renamed project.
 fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> bool {
     if action.step != Step::Start || action.pull {
         return false;
@@ -209,8 +239,11 @@ fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> boo
     action.starts_again() || !mounts_unmoved && !is_renamed
 }
 
-/// Merges the `fresh` plan from after the pulls with the earlier one. Keeps the actions that were
-/// `healed` before the pulls or whose pull `failed`, and marks those whose image was pulled.
+/// Merges the `fresh` plan from after the pulls with the earlier, `planned` one.
+///
+/// The fresh plan no longer shows what the run has done so far. So the actions that were `healed`
+/// before the pulls are kept, and so are those whose pull `failed`. An action whose image has
+/// arrived is marked as a pull again.
 pub fn replanned(
     planned: &[Action],
     mut fresh: Vec<Action>,

@@ -1,5 +1,9 @@
-//! Decides for each change under `update_order: "start_first"` if the old containers can serve beside
-//! the new ones. Changes nothing.
+//! Decides for each change under `update_order: "start_first"` if the old containers can serve
+//! beside the new ones, which avoids a gap in service.
+//!
+//! That is not always possible: two containers cannot have one fixed address, and a changed
+//! `nginx.conf` would reach the old container too. The change then stops the old containers first,
+//! and the order carries the reason for the report. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +25,7 @@ use crate::stacks::stack::{Stack, Stacks, declared};
 /// The order of each change that is meant to start first, and has a running container to replace.
 pub type Overlaps = BTreeMap<ServiceKey, Order>;
 
-/// The facts that decide the orders. The fields are those of an apply.
+/// The facts that decide the orders. They are the same that the apply step works with.
 pub struct OverlapCheck<'a> {
     pub clients: &'a Clients<'a>,
     pub service: &'a Service,
@@ -62,6 +66,7 @@ impl OverlapCheck<'_> {
         Ok(orders)
     }
 
+    /// Finds the first reason why the `old` containers have to stop before the new ones start.
     fn obstacle(
         &self,
         key: &ServiceKey,
@@ -111,14 +116,14 @@ impl OverlapCheck<'_> {
         Ok(self.clients.engine()?.image(&reference)?)
     }
 
-    /// Returns true if a compose service of any stack joins its containers.
+    /// Returns true if a compose service of any stack shares a namespace or the volumes of `key`.
     fn is_joined(&self, key: &ServiceKey) -> bool {
         let mut all = ties(self.desired).into_values().flatten();
         all.any(|(shared, parent)| shared != Shared::Restarts && parent == *key)
     }
 
-    /// Finds a mounted file that changes under the old containers. Those that a rollback replaces
-    /// have no record, so any of their files may.
+    /// Finds a mounted file that would change under the old containers. The files of a failed
+    /// version that a rollback replaces are not recorded, so any file counts as changed then.
     fn changed_file(
         &self,
         key: &ServiceKey,
@@ -135,6 +140,8 @@ impl OverlapCheck<'_> {
         Some(StopsFirst::MountedFile(path.clone()))
     }
 
+    /// Returns true if the compose service gives or takes a port, a name, an address or data, or if
+    /// a network or volume of its project has changed.
     fn hands_over(&self, key: &ServiceKey) -> bool {
         let memory = self.observation.record.memory();
         let mut stacks = self.desired.stacks.iter().filter(|stack| stack.project == key.project);
@@ -142,7 +149,9 @@ impl OverlapCheck<'_> {
             || stacks.any(|stack| !changed_topology(stack, &memory).is_empty())
     }
 
-    /// A proxy that has kept the old address may find the container again if that stops first.
+    /// Returns true for the rollback of a change after which `local_url` was silent. A proxy may
+    /// have kept the old address, and may find the container there again if the failed one stops
+    /// first.
     fn undoes_silence(&self, key: &ServiceKey, stack: &Stack) -> bool {
         let failed = self.observation.record.last_quarantine(key);
         stack.recorded.contains(&key.service)

@@ -1,5 +1,6 @@
-//! Checks the containers that a definition refers to by name. They must exist, and must run if a
-//! namespace is shared. Compose notices that only after it has removed the old container.
+//! Checks the containers that a new container refers to by name (its parents), as in
+//! `network_mode: "container:vpn"`. They must exist, and must run if a namespace is shared. Compose
+//! notices that only after it has removed the old container.
 
 use serde_json::Value;
 
@@ -32,7 +33,8 @@ enum Defect {
     PrivateIpc,
 }
 
-/// Reports the first needed container that will not be usable. Blocked services provide none.
+/// Reports the first needed container that will not be usable. A compose service that is `blocked`
+/// does not count as creating its container.
 pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,

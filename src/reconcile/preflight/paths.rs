@@ -1,4 +1,6 @@
-//! Checks that host devices exist, and the mounted paths that docker does not create.
+//! Checks that the host devices of a new container exist, and the mounted paths that docker does
+//! not create, such as the file of a secret. Otherwise the old container would be removed for one
+//! that cannot start.
 
 use std::path::Path;
 
@@ -69,7 +71,7 @@ fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
 fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
     let comes =
         inside(path, top).is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
-    // A plan decrypts a file without storing it.
+    // An encrypted file is mounted from its decrypted form, which a plan does not store.
     let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
     comes || is_opened || may_exist(Path::new(path))
 }

@@ -1,5 +1,7 @@
-//! Finds the stack or service of the configuration that creates an external network, volume or
-//! container. One created by hand would be in that provider's way.
+//! Finds the provider of a missing external network, volume or container: the stack or service of
+//! the configuration that creates it. The preflight lets a container pass if the provider comes in
+//! time. Otherwise it names the provider, and does not advise creating the resource by hand, since
+//! that would be in the provider's way.
 
 use super::lookup::Preflight;
 use crate::decide::plan::ServiceKey;

@@ -1,5 +1,13 @@
-//! The quorum gate of a run, asked once, just before the first running container would stop. A
-//! refused action stays in the plan, marked as refused. Starting a stopped container needs no gate.
+//! Keeps a host from stopping a container while too few of its peers are healthy.
+//!
+//! With `health.peers_required` set to 2, two of the `peer_urls` must answer before `web` is
+//! replaced here. This gate is asked before the first running container would stop, and its answer
+//! is kept for the run unless a pull outdates it. A refused action stays in the plan, marked as
+//! refused. Starting a stopped container needs no gate, and the gate is bypassed if this host is
+//! down anyway.
+//!
+//! The module also probes this host's own `local_url` before and after a change, because a URL that
+//! falls silent counts against the change only if it answered before.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -55,7 +63,7 @@ pub struct GateMemory {
 }
 
 impl GateMemory {
-    /// No answers yet. `answered` is a `local_url` known to have answered.
+    /// Creates a memory without answers. `answered` is a `local_url` known to have answered before.
     pub fn new(answered: Option<String>) -> GateMemory {
         GateMemory { answered: RefCell::new(answered), ..GateMemory::default() }
     }
@@ -132,8 +140,8 @@ impl<'a> QuorumGate<'a> {
         Ok(self.memory.own_url_silent.get() || self.decision() == Gate::Bypassed)
     }
 
-    /// Notes that much time has passed since the peers have consented, if they have. A refusal stays,
-    /// because its image was not pulled.
+    /// Notes that the consent of the peers, if they gave it, is too old to rely on, as after a
+    /// pull. A refusal stays, because the image of the refused action was not pulled.
     pub fn outdate_consent(&self) {
         self.memory.is_outdated.set(matches!(self.decision(), Gate::Open | Gate::Bypassed));
     }
@@ -221,7 +229,8 @@ impl<'a> QuorumGate<'a> {
         Ok(())
     }
 
-    /// Expects `local_url` to answer after the change if it ever has, as it must after a rollback.
+    /// Demands that `local_url` answers after the change if it has ever answered, even if it was
+    /// silent just before. A rollback has to bring it back.
     pub fn expect_answer(&self) {
         self.memory.is_expected.set(true);
     }
@@ -244,8 +253,8 @@ impl<'a> QuorumGate<'a> {
         Ok(failure)
     }
 
-    /// Probes `local_url` after a change: until it answers if it did before, else once. The probing
-    /// `began` at that monotonic time.
+    /// Probes `local_url` after a change. A URL that answered before is asked until it answers or
+    /// `patience` is over, any other only once. `began` is the monotonic time of the first probe.
     ///
     /// # Errors
     /// When renew is asked to stop, or TLS cannot be set up.

@@ -1,5 +1,9 @@
-//! Checks the values that new containers would get: none may be encrypted, and no variable may be
-//! newly missing. A container may always come back as it ran.
+//! Blocks a new container that would get a wrong value without any error from compose: a value that
+//! is still encrypted, or a blank for a variable that is newly missing.
+//!
+//! If `DB_PASSWORD` has vanished from `.env`, for example, compose would replace a working `db` by
+//! one with an empty password. A container may always come back as it ran, so these checks do not
+//! stop healing.
 
 use serde_json::Value;
 
@@ -37,6 +41,7 @@ pub fn blocked(
         };
         let memory = memory.get_or_insert_with(|| stacks.memory(&observation.record));
         let past = observation.record.service(&key);
+        // `repeats` is true if the container comes back as the current release has it.
         let repeats = stack.recorded.contains(name)
             || !is_change(action, desired, memory)
                 && past.is_some_and(|past| past.image == service.image)
@@ -65,8 +70,9 @@ pub fn blocked(
     Ok(blocked)
 }
 
-/// Returns true if a definition has ciphertext, unless it is known that the container which it
-/// `repeats` had the very same in its environment.
+/// Returns true if a definition has an encrypted value. `repeats` is the recorded version that the
+/// container repeats, if any. A value that this version is known to have had in its environment
+/// passes.
 fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> bool {
     let known = repeats.filter(|past| past.is_known());
     values::encrypted(definition).iter().any(|(place, _)| {
@@ -89,7 +95,7 @@ fn no_longer_passed<'d>(now: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
 }
 
 /// Returns true if the compose service already did without the variable. The container is asked
-/// first: somebody may have created it with a variable of their shell.
+/// before the record, because somebody may have created it by hand with a variable of their shell.
 fn was_missing(
     variable: &UnsetVariable,
     now: &Value,
@@ -106,7 +112,8 @@ fn was_missing(
     })
 }
 
-/// Tells if a container has the value that a definition has at `place`, where the engine shows it.
+/// Tells if a container has the value that a definition has at the JSON pointer `place`. Returns
+/// `None` for a place that cannot be compared with what the engine shows.
 fn has_value(container: &Inspected, definition: &Value, place: &str) -> Option<bool> {
     let value = plain(definition.pointer(place)?.as_str()?);
     let (section, key) = place.strip_prefix("/service/")?.split_once('/')?;

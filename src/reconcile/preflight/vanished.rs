@@ -1,5 +1,9 @@
-//! Finds the sources of mounts that have vanished since a container got them, as when a disk or a
-//! share is away. Docker would make an empty folder there, or fail once the old container is gone.
+//! Finds the sources of mounts that have vanished since a container got them, and so keeps that
+//! container from being replaced or started.
+//!
+//! If the share `/mnt/nas` is away, docker would make an empty folder in its place, or fail once
+//! the old container is gone. A source that the service never had is not reported here, since
+//! docker may create it on a first start.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +28,8 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let mut had = earlier_sources(preflight, candidate);
-    // An empty folder that docker made for this one would pass for the share of the others.
+    // The sources of the service's other containers count too. If docker made an empty folder for
+    // this container, the others would take that folder for their share.
     let others = preflight.observation.containers.iter().filter(|c| c.state != State::Created);
     let sources = others.flat_map(|container| &container.mounts).filter_map(source_of);
     had.extend(sources.map(|source| without_links(&source)));
@@ -34,7 +39,7 @@ pub(super) fn check(
             continue;
         }
         let Some(path) = host_path(preflight.clients.engine()?, source)? else { continue };
-        // A link of the commit comes with it, but not the place that it leads to.
+        // A symbolic link in git comes with the commit, but the place that it leads to may not.
         let path = path.to_string_lossy().into_owned();
         let end = resolved.linked.get(&path).unwrap_or(&path);
         let comes = inside(end, preflight.top).is_some_and(|it| resolved.sources.contains_key(&it));
@@ -83,14 +88,15 @@ pub fn of_container(engine: &Engine, container: &Container) -> Result<Vec<PathBu
     Ok(gone)
 }
 
-/// Lists the vanished devices of a version.
+/// Lists the host devices of a recorded version that no longer exist.
 pub fn devices(version: &ServiceRecord) -> impl Iterator<Item = PathBuf> {
     let paths = device_sources(&version.definition["service"]).map(PathBuf::from);
     paths.filter(|path| path.is_absolute() && is_gone(path))
 }
 
-/// The sources that the containers of a compose service mount. Without any, those of its record
-/// outside the working tree: removing a container and its folder in there is a fresh start.
+/// Lists the sources that the containers of a compose service mount. If it has no containers, lists
+/// those of its current release that lie outside the working tree: somebody who removes both a
+/// container and its folder in the tree wants a fresh start.
 fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<MountSource> {
     let containers = preflight.observation.containers_of(&candidate.key);
     let mut containers = containers.filter(|c| c.state != State::Created).peekable();

@@ -1,5 +1,10 @@
-//! The one list of the reasons for which a run does not take an action. It says which actions those
-//! are, which error the user sees, and whether files and commit may move on. Pure.
+//! The one list of a run's vetoes: the reasons for which it does not take a planned action. Pure.
+//!
+//! Each veto has a source (the check or step that found it) and an extent (the actions that it
+//! stops). A taken port of `db`, for example, has the source `Preflight` and extends to `db` alone.
+//! All steps add to the same list, so that they agree on which actions are left out, which error
+//! the user sees, whether the service's files may move to the new commit, and whether that commit
+//! counts as deployed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +19,11 @@ use crate::reconcile::images::UnavailableImages;
 pub enum Source {
     /// The files of the service could not be moved.
     Move,
-    /// The way back of `renew rollback` or `renew restore` is blocked.
+    /// The old release or data for `renew rollback` or `renew restore` cannot be brought back.
     WayBack,
     /// The target does not resolve, or it is unknown if a window is open.
     Resolve,
-    /// The attempt of a start that comes before the pulls could not be prepared.
+    /// A start that comes before the pulls could not be prepared.
     EarlyStart,
     /// A job has kept a snapshot waiting for too long.
     Job,
@@ -42,7 +47,8 @@ pub enum Source {
     DeniedFile,
     /// A snapshot was begun and could not be taken.
     Snapshot,
-    /// The attempt could not be stored, or its images or networks could not be prepared.
+    /// The attempt (the note in the record that precedes a change) could not be stored, or its
+    /// images or networks could not be prepared.
     Attempt,
     /// A container has failed, or was not reached.
     Failure,
@@ -66,18 +72,19 @@ pub enum Source {
     Record,
 }
 
-/// The actions that a veto keeps from being taken. Among the errors of one source, the first listed is shown.
+/// The actions that a veto keeps from being taken. Of two errors with one source, the user sees the
+/// one whose extent is listed first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Extent {
-    /// Those that its source has already left out of the plan.
+    /// No further actions: the source has already left those that it objects to out of the plan.
     LeftOut,
-    /// All that stop a running container.
+    /// All actions that stop a running container.
     Stops,
-    /// All but starts.
+    /// All actions except starts.
     Changes,
-    /// Those that have to pull or build this image.
+    /// The actions that have to pull or build this image.
     Image(String),
-    /// That of this compose service.
+    /// The action of this compose service.
     ComposeService(ServiceKey),
 }
 
@@ -85,7 +92,8 @@ pub enum Extent {
 #[derive(Debug, Default)]
 pub struct Vetoes(BTreeMap<(Source, Extent), Option<Problem>>);
 
-/// What a veto keeps where it is, beside the containers.
+/// What a veto holds back besides containers: the service's files in the working tree, the commit
+/// that counts as deployed, or both.
 #[derive(PartialEq)]
 enum Keeps {
     FilesAndCommit,
@@ -121,7 +129,8 @@ impl Source {
 }
 
 impl Extent {
-    /// Returns true if it names the compose service of an action, or the image that it lacks.
+    /// Returns true if this extent names the compose service of an action, or the image that the
+    /// action has to pull.
     fn names(&self, action: &Action) -> bool {
         match self {
             Extent::Image(image) => action.pull && action.image.declared.as_ref() == Some(image),
@@ -149,13 +158,14 @@ impl Vetoes {
         self.0.extend(images.into_iter().map(|(it, why)| ((source, Extent::Image(it)), Some(why))));
     }
 
-    /// The same for compose services.
+    /// Vetoes some compose services, in place of what the source has said about them before.
     pub fn add_services(&mut self, source: Source, services: Blocked) {
         let veto = |(key, why)| ((source, Extent::ComposeService(key)), Some(why));
         self.0.extend(services.into_iter().map(veto));
     }
 
-    /// Makes an image that the run goes ahead without no obstacle, unless one of the `actions` needs it.
+    /// Lifts the `Source::Image` veto of each moved tag that the run goes ahead without, so that it
+    /// holds back neither files nor commit. The veto stays if one of the `actions` needs that pull.
     pub fn spare_updates(&mut self, actions: &[Action]) {
         for image in self.images_of(Source::Update).into_iter().map(Extent::Image) {
             if !actions.iter().any(|action| image.names(action)) {
@@ -194,7 +204,7 @@ impl Vetoes {
         self.0.keys().any(|(_, on)| on == extent)
     }
 
-    /// The first veto on all stops, with its source. It also holds for those of a snapshot.
+    /// The first veto on all stops, with its source. It also forbids the stops for a snapshot.
     pub fn on_stops(&self) -> Option<(Source, &Problem)> {
         let ((source, _), problem) = self.0.iter().find(|((_, on), _)| *on == Extent::Stops)?;
         Some((*source, problem.as_ref()?))

@@ -1,4 +1,6 @@
-//! Decides from the deploy windows of a service if changes are allowed now.
+//! Decides if a service may change now. Its deploy windows, such as a few hours at night, limit
+//! when changes from git are applied; outside them the changes are deferred. A run asks this before
+//! it plans.
 
 use chrono::{DateTime, Local, Utc};
 
@@ -59,6 +61,7 @@ fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Proble
     (changes, None)
 }
 
+/// Returns true if the service has neither a recorded project nor a container.
 fn is_first(clients: &Clients<'_>, stacks: &Stacks, record: &Record) -> Result<bool, Problem> {
     if !record.projects.is_empty() {
         return Ok(false);

@@ -1,5 +1,6 @@
-//! Checks that each fixed address lies in its network and is free. The address of a container that
-//! is being replaced counts as free.
+//! Checks that each fixed address of a new container (`ipv4_address`, say) lies in its network and
+//! is free, so that the old container is not removed for one that cannot start. The address of a
+//! container that is being replaced counts as free.
 
 use std::net::IpAddr;
 

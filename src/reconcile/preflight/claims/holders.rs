@@ -1,5 +1,6 @@
-//! Finds the containers that may hold a claim, without a list of the whole host. Such a list costs the
-//! containerd store some milliseconds for each container. Changes nothing.
+//! Finds the containers that may hold a claim (a port, a name, an address or written data) by
+//! filtered requests to the engine. A list of all containers would be simpler, but it costs the
+//! containerd store some milliseconds for each container of the host. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ use crate::sys::net::ports::Port;
 /// The most ports that a request to the engine names.
 pub(super) const FILTERED_MAX: usize = 64;
 
-/// Returns false if no container that is `wanted` holds one of the `claims`.
+/// Returns false if it is certain that no container for which `is_wanted` is true holds one of the
+/// `claims`. True only means that the caller has to look closer.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -40,11 +42,13 @@ pub fn may_be_held(
 
 /// Lists the containers that mount any of this `data`, running or not, and perhaps others.
 ///
-/// The engine compares a path as it was written, and a link gives it other spellings. The mounts of a
-/// container never change, so an earlier list tells those.
+/// The engine's filter compares a path as it was written, so it misses a container that mounts the
+/// same folder through a symbolic link. Those other spellings are taken from an earlier list of all
+/// containers, which is good enough because the mounts of a container never change.
 ///
-/// Only docker is known to look for a path of the host. From 4.4 on, podman compares it with the paths inside
-/// containers, and answers with an empty list (containers/podman, commit e479644177).
+/// Only docker is known to filter by a path of the host. From 4.4 on, podman compares it with the
+/// paths inside containers, and answers with an empty list (containers/podman, commit e479644177).
+/// So all containers are listed on podman, and also if there is no earlier list.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

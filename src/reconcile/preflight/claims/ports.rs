@@ -1,5 +1,6 @@
-//! Checks that the published ports of a new container are free. The ports of a container that is
-//! being replaced count as free.
+//! Checks that the published ports of a new container are free, so that the old container is not
+//! removed for one that cannot start. Another container or a process of the host may hold a port.
+//! The ports of a container that is being replaced count as free.
 
 use std::cell::LazyCell;
 
@@ -71,7 +72,7 @@ fn has_already(preflight: &Preflight<'_>, candidate: &Candidate<'_>, port: &Port
     })
 }
 
-/// Describes the process, or the one of the `publishers`, that has a port and keeps it.
+/// Describes who has a port and keeps it: one of the containers in `publishers`, or a process.
 fn find_holder(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,

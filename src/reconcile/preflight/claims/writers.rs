@@ -1,5 +1,6 @@
-//! Finds the data that a new container would be the first of its compose service to write, and the other
-//! containers that can write it. Changes nothing.
+//! Finds the data (volumes and host paths) that a new container would begin to write, and the other
+//! containers that can write it. Docker lets two databases open one folder, so
+//! `run::admit::writers` uses these lookups to make the second one wait. Changes nothing.
 
 use serde_json::Value;
 
@@ -26,7 +27,8 @@ pub fn unmounted(
     data
 }
 
-/// The part of that which its release has not either: one without a container may have shared the data.
+/// Like `unmounted`, but also leaves out the data that the compose service has in its current
+/// release. A compose service that has lost its container may have shared that data all along.
 pub fn new_to(
     key: &ServiceKey,
     declared: (Model<'_>, &Value),
@@ -43,8 +45,9 @@ pub fn written_in(past: &ServiceRecord) -> Vec<Data> {
     reaches(Model::new(&past.definition), &past.definition["service"])
 }
 
-/// Lists the containers of compose services that can write some of this `data` or a folder around it, each
-/// with its own mount. One that has exited counts, since somebody may start it; a stopped orphan does not.
+/// Lists the compose containers that can write some of this `data` or a folder around it, each with
+/// the data as it mounts it. A container that has exited counts, since somebody may start it. An
+/// orphan that renew has stopped does not.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -57,7 +60,8 @@ pub fn of(
         theirs.retain(|place| data.iter().any(|it| it.overlaps(place)));
         theirs
     };
-    // The engine finds only the very same path. An earlier list tells the folders above and below it.
+    // The engine's filter finds only the very same path. The mounted folders above and below it are
+    // taken from an earlier list of all containers.
     let mut asked = data.to_vec();
     if data.iter().any(|place| matches!(place, Data::Path(_)))
         && let Some(poll) = clients.round.earlier_poll(clients.clock)
