@@ -1,5 +1,9 @@
-//! Everything that the runs of one pass share: clients, state, target, working tree, and their
-//! knowledge of each other. Runs nothing.
+//! Everything that the runs of one pass share. A pass is one fetch, followed by a run of each
+//! chosen service towards the same commit, the target.
+//!
+//! The context holds the clients, the state directory and the working tree. It also holds what the
+//! runs have to know of each other, such as their order and which service creates a network, and
+//! caches that spare each run from resolving the other services again. It runs nothing itself.
 
 mod providers;
 pub mod run_queue;
@@ -49,11 +53,13 @@ pub struct Context<'a> {
     provided: RefCell<BTreeMap<String, BTreeSet<String>>>,
     /// The order of the runs.
     pub queue: RunQueue,
-    /// Set while a handover partner is previewed as if all other services released their claims.
+    /// Set while another service is previewed as the partner of a handover. That preview assumes
+    /// that all other services release the ports, names, addresses and data that it needs.
     pub previews_partner: Cell<bool>,
     /// Cache of the stacks of other services, by service name.
     pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
-    /// The record that a run has loaded last.
+    /// The record (a service's state file) that a run has loaded last, by which the run can tell
+    /// that it has nothing new to store.
     pub(crate) loaded: RefCell<Option<Loaded>>,
     /// Cache of [`Context::directories`].
     pub directories: OnceCell<Arc<BTreeSet<String>>>,
@@ -66,7 +72,7 @@ pub struct Context<'a> {
     replaced: RefCell<BTreeSet<String>>,
 }
 
-/// The part of a [`Context`] that is kept while its pass waits.
+/// The part of a [`Context`] that is kept while its pass waits. It borrows nothing.
 pub struct ContextMemory {
     tree: TreeMemory,
     resolver: ResolverMemory,
@@ -111,8 +117,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Ends the borrows, and keeps what has been learned. The export of the target takes disk space
-    /// and memory, so it is kept only for runs that have yet to begin.
+    /// Ends the borrows, and keeps what has been learned. The export (a private copy of the target
+    /// commit) takes disk space and memory, so it is kept only for runs that have yet to begin.
     pub fn into_memory(self) -> ContextMemory {
         let Context { shared_projects, provided, queue, declared, directories, head, .. } = self;
         let (tree, mut resolver) = (self.worktree.into_memory(), self.resolver.memory);

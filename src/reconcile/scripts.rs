@@ -1,5 +1,10 @@
-//! The scripts of a service: one that may object before a running container stops, one that cleans
-//! up after a change. Both are those of the commit being deployed. Changes no container itself.
+//! Runs the user's scripts around a change: `pre_script`, which may object before a running
+//! container stops, and `clean_script`, which cleans up afterwards. A typical pair drains a host
+//! and puts it back into service.
+//!
+//! Both scripts come from a private copy (the export) of the commit being deployed, because the
+//! working tree still has the old files when `pre_script` runs. This module changes no container
+//! itself.
 
 use std::ffi::OsString;
 use std::fmt::Write;

@@ -1,4 +1,10 @@
-//! Finds the service that creates a network, volume or container which another service needs.
+//! Finds the provider of a resource: the service that creates a network, volume or container which
+//! another service needs.
+//!
+//! If `shop` joins the external network `proxy_default`, the service `proxy` has to run first,
+//! wherever renew.json lists it. Resources are named as in `network proxy_default`. If a service
+//! does not resolve, the text of its compose files is searched instead, so that an error can still
+//! name the likely provider.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,7 +20,7 @@ use crate::stacks::stack::providers::{containers_of, made_by};
 use crate::sys::disk::fs::text_or_empty;
 use crate::text::yaml::Yaml;
 
-/// Stands among the resources of a service whose target does not resolve.
+/// A marker in the cached resources of a service, which says that its stacks do not resolve.
 const UNRESOLVED: &str = "unresolved";
 
 impl Context<'_> {
@@ -99,7 +105,8 @@ impl Context<'_> {
     }
 }
 
-/// Returns true if a compose file would create this entry of a section. A variable may have any value.
+/// Returns true if a compose file may create the network or volume `name`. `section` is `networks`
+/// or `volumes`. The file is not resolved, so a variable in a name matches any text.
 fn may_declare(yaml: &Yaml, project: &str, section: &str, name: &str) -> bool {
     let keys =
         yaml.keys(&[section]).into_iter().chain((section == "networks").then_some("default"));

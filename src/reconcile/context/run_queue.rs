@@ -1,13 +1,19 @@
-//! Orders the runs of a pass. They begin in configuration order, except that a service runs after
-//! the services that it needs. While one waits, unrelated ones go ahead. Runs nothing itself.
+//! Orders the runs of a pass, in which each chosen service gets a run. Runs nothing itself.
+//!
+//! Runs begin in configuration order, but what a service needs shows only once it has a plan. If
+//! `shop` finds that it lacks a network of `proxy`, its run is postponed: it ends without a result,
+//! and is queued again. A run that waits, for a health check say, is parked, and unrelated runs go
+//! ahead meanwhile. A partner is a service that has to run right after another, as when it takes
+//! over a port. If all remaining runs keep postponing themselves, they are marked as deadlocked and
+//! go ahead without waiting.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
 
-/// The most runs for repairs that one service can give another in a pass. Two that share with each other and
-/// keep failing would otherwise take turns for ever.
+/// The most runs for repairs that one service can give another in a pass. Two services that share
+/// each other's namespaces and keep failing would otherwise take turns for ever.
 const REPAIRS_MAX: usize = 4;
 
 /// The progress of a pass through its services.
@@ -40,8 +46,8 @@ struct Lineup {
     next: BTreeMap<String, Vec<String>>,
     /// The shared resources of unfinished runs, the oldest first.
     occupied: Vec<(String, SharedResources)>,
-    /// The runs that must end before a queued one begins. They are parked or have an older
-    /// shared resources, so the waiting is never circular.
+    /// For each queued service, the runs that must end before its own begins. Those are parked or
+    /// have registered their shared resources earlier, so the waiting is never circular.
     after: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -76,6 +82,8 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         let at = lineup.queued.iter().position(|name| !lineup.after.contains_key(name))?;
         let name = lineup.queued.remove(at)?;
+        // Every remaining run has been postponed since one last finished, and none is parked: they
+        // all wait for each other.
         if lineup.parked.is_empty() && lineup.n_postponed > lineup.queued.len() {
             lineup.deadlocked.insert(name.clone());
         }
@@ -102,7 +110,8 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         let is_postponed = lineup.postponed.remove(name);
         if is_postponed && lineup.after.contains_key(name) {
-            // It keeps its shared resources, so that the services that depend on it stay behind it.
+            // The run keeps its shared resources, so that the services that depend on it stay
+            // behind it.
             lineup.queued.push_back(name.to_owned());
             return Vec::new();
         }
@@ -120,7 +129,8 @@ impl RunQueue {
             return partners;
         }
         lineup.queued.push_back(name.to_owned());
-        // A parked run may be the one that it needs, so this is no sign of a circle.
+        // If a run is parked, that may be the one which the postponed run needs. The postponement
+        // is no sign of a deadlock then, and the run waits for the parked ones.
         match lineup.parked.is_empty() {
             true => lineup.n_postponed += 1,
             false => drop(lineup.after.insert(name.to_owned(), lineup.parked.clone())),

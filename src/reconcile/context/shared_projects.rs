@@ -1,5 +1,10 @@
-//! Tracks the owner of each compose service in a project that several services share, so that no
-//! service removes it as an orphan and no two services manage it.
+//! Tracks which service owns each compose service when several services share one compose project.
+//!
+//! Suppose that one service declares `web` and another `db`, both in the project `shop`. Each sees
+//! the other's container in its project, and must not remove it as an orphan. If both declared
+//! `web`, they would recreate it in turn for ever. So each run claims its compose services once it
+//! has resolved its stacks, and asks what the others declare before it treats a container as an
+//! orphan.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,7 +97,8 @@ impl Context<'_> {
         lock: Option<&ServiceLock>,
     ) -> Result<NamesByProject, String> {
         let others = self.config.services.iter().filter(|other| other.name != service.name);
-        // A stack that does not resolve holds up a removal only if it may be the same stack.
+        // When `service` has left git, another service that does not resolve holds up its removal
+        // only if that may be the same stack under a new name.
         let others = others.filter(|other| {
             !service.is_leaving()
                 || self.declared_by(other, lock).is_ok()
@@ -110,7 +116,8 @@ impl Context<'_> {
     /// The compose services of stacks that have left git or the configuration. `on_removed` decides
     /// about these, so they are no orphans of a stack that shares their project.
     fn of_departed_stacks(&self) -> Vec<ServiceKey> {
-        // The state of a preview has a renamed service under its new name already.
+        // Read the state directory afresh, because a preview's view of it has a renamed service
+        // under its new name already.
         let (config, state) = (self.config, &StateDir::at(&self.config.state_dir));
         let former = known_services::former_with_heirs(
             state,

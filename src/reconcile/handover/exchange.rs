@@ -1,4 +1,10 @@
-//! The claims of services on each other's containers, and the handovers that result. Pure.
+//! Describes the handovers between one service and the others, and answers a run's questions about
+//! them: who goes first, and which containers have to stay. Pure.
+//!
+//! A claim is something that only one container can have: a port, a name, an address or written
+//! data. If a commit moves port 443 from `shop` to `edge`, `shop` is the giver of that claim and
+//! `edge` its taker. `partners::exchange` builds the `Exchange` from the predicted runs of both.
+//! Its methods call the service that asks `own`.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +62,8 @@ impl PredictedRun {
         definitions.flat_map(|(stack, value)| needed(stack.model(), value)).collect()
     }
 
-    /// Returns true if the run releases nothing that its `containers` have, and needs nothing else.
+    /// Returns true if the run releases no claim of its `containers`, and needs no claim beyond
+    /// those that its running containers have. Such a run takes part in no handover.
     pub fn keeps_its_claims(&self, containers: &[Container]) -> bool {
         let needs_more = |key: ServiceKey| {
             let running =
@@ -97,7 +104,7 @@ pub struct Exchange {
     pub agreed: BTreeSet<Side>,
     /// The services that have to pull an image first.
     pub pulling: BTreeSet<String>,
-    /// A service that may also want a released claim.
+    /// A service that may also want a released claim, but whose compose files do not resolve.
     pub unresolved: Option<UnresolvedTaker>,
 }
 
@@ -240,8 +247,8 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]
     transfers
 }
 
-/// Returns true if the text of compose files mentions a claim. A number after the last colon is a
-/// port inside a container and does not count.
+/// Returns true if the text of compose files mentions a claim. This is a guess for files that do
+/// not resolve. A number after the last colon is a port inside a container and does not count.
 pub fn is_named(text: &str, claim: &Claim) -> bool {
     let word = match claim {
         Claim::Port(port) => port.number.to_string(),

@@ -1,6 +1,11 @@
-//! Works out the handovers between services. A port, name or address that one service releases is
-//! free for another in the same pass, whichever is listed first. The giver runs first, and releases
-//! nothing unless the taker can be created. Changes nothing.
+//! Works out the handovers between one service and the others, before that service changes a
+//! container. Changes nothing.
+//!
+//! A claim (a port, a name, an address or written data) that one service releases is free for
+//! another in the same pass, whichever is listed first. If a commit moves port 443 from `shop` to
+//! `edge`, the giver `shop` runs first, but releases nothing unless the taker `edge` can be
+//! created. To know that, this module previews the run of each partner, assuming that all others do
+//! their part.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +40,7 @@ pub fn exchange(
     predict_run: impl Fn(&Service) -> PredictedRun,
     blocked: impl FnOnce(&[ContainerId]) -> Result<Blocked, Problem>,
 ) -> Result<Exchange, Problem> {
+    // Find the service of each container, and the claims that `own` releases.
     let containers = cx.clients.engine()?.all_compose_containers()?;
     let mut owned = Vec::new();
     let mut given = Vec::new();
@@ -48,6 +54,7 @@ pub fn exchange(
         }
         owned.push((owner, container));
     }
+    // A transfer is a claim that one service wants and a container of another has.
     let mut transfers = wanted(own, target, &owned);
     transfers
         .retain(|Transfer { handover, .. }| prediction.takes(&handover.taker.key, &handover.thing));
@@ -61,6 +68,7 @@ pub fn exchange(
         let taker = &transfer.handover.taker;
         predictions.get(&taker.service).is_some_and(|prediction| prediction.is_awaited(&taker.key))
     });
+    // A giver that has had its run in this pass releases nothing more.
     for Transfer { container: id, handover } in &mut transfers {
         if !cx.queue.has_run(&handover.giver.service)
             && let Some(giver) = predictions.get(&handover.giver.service)
@@ -124,7 +132,8 @@ fn able_sides(
             able.insert(handover.giver.clone());
         }
         let taker = &handover.taker;
-        // An orphan that only stops keeps its name, so it runs on until a person has freed that.
+        // An orphan that is only stopped, not removed, keeps its container name. The taker of that
+        // name is blocked then, and the orphan runs on until a person has freed the name.
         let giver = predictions.get(&handover.giver.service);
         let stays_taken = matches!(handover.thing, Claim::Name(_))
             && giver.is_some_and(|giver| giver.only_stops(container));
@@ -175,7 +184,7 @@ fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
     owners.iter().find(|name| *name == own).or(owners.first()).cloned()
 }
 
-/// Resolves the target of another service, at most once in a pass.
+/// Resolves the stacks of another service in the commit being deployed, at most once in a pass.
 pub fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
     let name = other.name.as_str();
     if let Some(known) = cx.declared.borrow().get(name) {
