@@ -1,4 +1,9 @@
-//! The record and clean-up steps of a run.
+//! The last two steps of a run, after its containers have been changed and verified.
+//!
+//! The record step begins in `outcome`. It stores the service's record, the state file that
+//! describes the current release, and decides the result of the run. The clean-up step, in
+//! `summary`, runs `clean_script` and completes the report. Each of the other modules works out one
+//! part of the record or the report.
 
 mod against_git;
 mod dependents;

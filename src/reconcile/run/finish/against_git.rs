@@ -1,4 +1,24 @@
-//! Reads from the last decision of a run where each compose service stands against git. Changes nothing.
+//! Works out at the end of a run how each compose service stands against git. Changes nothing.
+//!
+//! People want to know whether their commit is live, and if not, what it waits for. The result of a
+//! run is one word for the whole service, which cannot say that. So each compose service gets a
+//! `Position`: it matches git, waits for something, or has failed. `record::compared` stores the
+//! positions, and renew answers from them between runs.
+//!
+//! The hard part is that a wait or a failure may have nothing to do with the commit. Suppose that a
+//! commit changes `web` from `shop:1` to `shop:2`, while the tag of `db` has moved in the registry,
+//! and that the window is closed. Both changes wait, but only `web` lacks something that git
+//! declares. So `web` gets `Waits`, whereas `db` matches git and gets `LacksUpdate`. If `db` had
+//! crashed instead, it would get `Broken` and not `Failed`.
+//!
+//! A position is therefore found in this order:
+//!
+//! - `hindrance` asks what is in the way: first a wait or an obstacle that has kept git's version
+//!   from being deployed, and else the verdict on the containers.
+//! - If something is in the way, `differs` asks whether git declares anything that the compose
+//!   service lacks. Only then is the hindrance its position. Otherwise `beside_git` rewords it.
+//! - If nothing is in the way, the compose service matches, unless a difference is left to a
+//!   person, as by `recreate_on`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,26 +44,28 @@ use crate::state::{Record, StoredKey};
 use crate::sys::disk::fs::{Stamp, real};
 use crate::sys::disk::path::is_yaml;
 
-/// A run at its end.
+/// The facts of a run at its end, from which the comparison is made.
 struct Ending<'a> {
     scope: RunScope<'a>,
     plan: &'a Plan,
     applied: &'a Applied,
     decision: &'a Decision,
-    /// The record that it leaves.
+    /// The record that the run has stored.
     record: &'a Record,
     /// The compose services whose containers have failed.
     troubled: BTreeMap<ServiceKey, Problem>,
 }
 
-/// Leaves the comparison with the run, which has stored this `record`.
+/// Compares the service with git after the run has stored this `record`. The result is left in
+/// `scope.compared`, from where it is stored when the run ends.
 pub fn note(
     scope: RunScope<'_>,
     plan: &Plan,
     (applied, decision): (&Applied, &Decision),
     record: &Record,
 ) {
-    // A vault that does not answer says nothing about the commit.
+    // If the env file could not be read, as when a vault does not answer, the stacks have not
+    // resolved for a reason that says nothing about the commit.
     let unresolved = plan.target.stacks.fallen_back.as_ref().map(|problem| &problem.cause);
     if matches!(unresolved, Some(Cause::EnvCommand | Cause::EnvFileChanging)) {
         return;
@@ -57,6 +79,8 @@ pub fn note(
 }
 
 impl Ending<'_> {
+    /// Finds the position of each compose service, and the facts that are stored with the
+    /// positions.
     fn compare(&self) -> Compared {
         let Plan { target, observation, vetoes, .. } = self.plan;
         let mut actions = self.plan.actions.clone();
@@ -78,7 +102,8 @@ impl Ending<'_> {
                 position => drop(positions.insert(key, position)),
             }
         }
-        // An error that no compose service explains must not pass for a success.
+        // If the run has an error that no position accounts for, the error becomes the position of
+        // the whole service. Otherwise a failed run would look like a match with git.
         let explains = |action: &Action| self.explains_error(action, positions.get(&action.key()));
         let unexplained = vetoes.error().filter(|_| !actions.iter().any(explains));
         let may_rest = |key: &&ServiceKey| {
@@ -112,7 +137,8 @@ impl Ending<'_> {
         }
     }
 
-    /// Names the compose files that compose has read, and that git does not have.
+    /// Names the compose files that compose has read and git does not have, such as an override
+    /// file on this host.
     fn overrides(&self) -> BTreeSet<String> {
         let files = self.plan.target.stacks.list.iter().flat_map(|it| &it.resolved.untracked);
         let present = files.filter(|(path, stamp)| is_yaml(path) && *stamp != Stamp::Absent);
@@ -123,7 +149,8 @@ impl Ending<'_> {
         names.collect()
     }
 
-    /// Returns true if the error of the run may be that of this compose service.
+    /// Returns true if this compose service, which has this `position`, may account for the error
+    /// of the run.
     fn explains_error(&self, action: &Action, position: Option<&Position>) -> bool {
         let has_failed = || matches!(self.hindrance(action), Some(Position::Failed(..)));
         match position {
@@ -134,10 +161,12 @@ impl Ending<'_> {
         }
     }
 
+    /// Returns the wait or the failure of a compose service, whether or not git has changed it.
     fn hindrance(&self, action: &Action) -> Option<Position> {
         self.obstacle_to(action).or_else(|| self.by_verdict(action))
     }
 
+    /// Returns true if renew only observes the compose service, and so never changes it.
     fn is_observed(&self, action: &Action) -> bool {
         stack_files::is_observed(&self.plan.target, &action.key())
             || action.reason == Reason::Observed
@@ -160,7 +189,8 @@ impl Ending<'_> {
                 || !recreate_on.config && self.is_redeclared(key))
     }
 
-    /// Returns true if an action starts old containers in place of a refused change.
+    /// Returns true if an action only starts the old containers, because git's change is refused.
+    /// Such a start succeeds, but git's version still needs `renew accept`.
     fn is_healed_instead(&self, action: &Action) -> bool {
         let Plan { target, observation, .. } = self.plan;
         action.starts_again() && {
@@ -169,17 +199,22 @@ impl Ending<'_> {
         }
     }
 
-    /// Names the network of a compose service that a rollback has left otherwise than git declares it.
+    /// Names the network of a compose service that differs from git because a rollback has left its
+    /// change undone.
     fn left_network(&self, key: &ServiceKey) -> Option<String> {
         let Plan { target, observation, .. } = self.plan;
         networks::left_behind(&target.desired, observation, key).map(|danger| danger.topology)
     }
 
+    /// Returns true if git declares the compose service otherwise than the release has it.
     fn is_redeclared(&self, key: &ServiceKey) -> bool {
         let (target, keys) = (&self.plan.target, [key.clone()].into());
         !difference::redeclared(&target.stacks, &target.desired, self.record, &keys).is_empty()
     }
 
+    /// Returns what another commit must have in common with the target for this comparison to hold
+    /// there too. A commit to the README then needs no new comparison. Returns `None` if the target
+    /// is not the head of the branch, or does not resolve.
     fn basis(&self) -> Option<Basis> {
         let (cx, stacks) = (self.scope.cx, &self.plan.target.stacks);
         let head = cx.head.as_ref().filter(|head| head.tree == cx.target.tree)?;
@@ -194,6 +229,7 @@ impl Ending<'_> {
             let differs = action.reason == Reason::Observed && self.differs(action);
             return if differs { Position::waits(WaitsFor::Mode) } else { Position::Matches };
         }
+        // `unlike` marks containers that renew has taken over and that no known commit declares.
         let is_unlike = self.record.service(&key).is_some_and(|past| past.unlike.is_some());
         match self.hindrance(action) {
             None if is_unlike || self.left_network(&key).is_some() => {
@@ -207,7 +243,9 @@ impl Ending<'_> {
         }
     }
 
-    /// Says what a wait or a failure means for a compose service that git has not changed.
+    /// Rewords the `position` of a compose service that has all that git declares. Its wait or
+    /// failure is then about its present containers (`Broken`) or the new image of a moved tag
+    /// (`LacksUpdate`). Any other wait does not concern it, except that for its own verification.
     fn beside_git(&self, action: &Action, position: Position) -> Position {
         let key = action.key();
         if let Some(problem) = self.troubled.get(&key) {
@@ -243,8 +281,8 @@ impl Ending<'_> {
         }
     }
 
-    /// Returns true if the release or the containers lack something that git declares. The image behind a tag is
-    /// no such thing, unless it is built from the commit.
+    /// Returns true if the release or the containers lack something that git declares. A new image
+    /// behind the same tag does not count, unless renew builds it from sources in the commit.
     fn differs(&self, action: &Action) -> bool {
         let (key, Plan { target, observation, .. }) = (action.key(), self.plan);
         let Some((declared, past)) = target.desired.service(&key).zip(self.record.service(&key))
@@ -259,17 +297,22 @@ impl Ending<'_> {
             && has_new_image(self.plan, &key)
             && !build.is_some_and(|build| build.only_bases_changed);
         let has_taken_effect = observation.unproven.contains(&key);
+        // An attempt is a change that has begun and is not known to be good. It counts if it brings
+        // other mounted files, or if its containers exist and have another declaration.
         let is_begun = self.record.attempt(&key).is_some_and(|it| {
             let has_other_files = it.goal.files != past.files;
-            // `renew retry` reopens the last failure, however many releases have come since.
+            // `renew retry` makes an attempt of the last failed version, however many releases have
+            // come since. So its declaration may differ from the release although git's does not.
             if it.is_reopened() {
                 return has_taken_effect && has_other_files;
             }
             has_other_files || has_taken_effect && it.goal.declared() != past.declared()
         });
-        // Such a refusal is about the stack as a whole, as for a network that nothing uses.
+        // A refusal that no pending change from git explains is about the stack as a whole, as for
+        // a changed network that nothing uses.
         let is_refused = action.reason == Reason::Refused
             && self.decision.pending.iter().all(|it| *it != key && has_new_image(self.plan, it));
+        // Somebody else has created a container from a definition that is not git's.
         let is_foreign = self.applied.action(&key).is_none()
             && observation.facts_of(&key).any(|it| it.definition == Definition::Foreign);
         is_rotated && !past.completed
@@ -282,7 +325,8 @@ impl Ending<'_> {
             || self.is_redeclared(&key)
     }
 
-    /// What keeps git's version of a compose service from being in effect.
+    /// Returns the wait, quarantine or obstacle that keeps the target version of a compose service
+    /// from being in effect.
     fn obstacle_to(&self, action: &Action) -> Option<Position> {
         let key = action.key();
         let failure = self.decision.failures().find(|(failed, _)| **failed == key);
@@ -298,7 +342,9 @@ impl Ending<'_> {
         })
     }
 
-    /// Explains an action that was not possible.
+    /// Finds the position for an action that was planned but not carried out. It goes by the veto,
+    /// the reason for not taking an action, that is about this action, or else by the error of the
+    /// run.
     fn by_veto(&self, action: &Action) -> Position {
         let (key, Plan { vetoes, observation, .. }) = (action.key(), self.plan);
         let own = vetoes.about(action).or(self.applied.blocked.get(&key));
@@ -325,7 +371,8 @@ impl Ending<'_> {
         Position::waits(what)
     }
 
-    /// What speaks against the containers of a compose service.
+    /// Returns the position of a compose service whose containers have failed or are not verified
+    /// yet.
     fn by_verdict(&self, action: &Action) -> Option<Position> {
         let key = action.key();
         if let Some(problem) = self.troubled.get(&key) {

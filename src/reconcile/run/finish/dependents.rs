@@ -1,4 +1,7 @@
-//! Lines up the other services whose containers a run has cut off. Changes no container.
+//! Queues runs for the other services that a run may have broken. Changes no container.
+//!
+//! Suppose that a container of another service uses `network_mode: "container:vpn"`. Once this run
+//! has replaced `vpn`, that container has no network, and must not wait for its own schedule.
 
 use std::collections::BTreeSet;
 

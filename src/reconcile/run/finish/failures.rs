@@ -1,5 +1,8 @@
-//! Lists every compose service that fails after a run, since the error of the run names only the
-//! first. Changes nothing.
+//! Lists every compose service that fails after a run. Changes nothing.
+//!
+//! The error of a run names only the first failure. If `web` has been failing for a day and `db`
+//! fails today, people still have to hear of `db`. So each failure becomes a finding with a hash of
+//! the failed version, by which a new failure can be told from a known one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +27,8 @@ pub fn find(
     error: Option<&Problem>,
 ) -> Findings {
     let mut failing = failing(plan, applied);
-    // Such runs, and one that rolls back, do not look at everything.
+    // A run that only heals does not examine everything, and neither does one that rolls back. What
+    // such a run has not found good is listed as unjudged.
     let mut is_partial = scope.is_beside_build() || scope.cx.clients.is_healing();
     let mut in_quarantine = Vec::new();
     for action in &plan.actions {
@@ -33,7 +37,8 @@ pub fn find(
         let before = plan.observation.record.last_quarantine(&key);
         let is_new = before.is_none_or(|it| it.since != entry.since);
         if is_new {
-            // Later runs know this failure by its entry alone.
+            // Later runs know this failure only by its quarantine entry, so this run reports it in
+            // the same form.
             failing.remove(&key);
             is_partial = true;
         }
@@ -67,7 +72,8 @@ pub fn find(
     Findings { all, unjudged }
 }
 
-/// The compose services that fail or are blocked, unless that only follows from another.
+/// Returns the compose services that fail or are blocked, except those that only fail because a
+/// dependency does.
 fn failing(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, Problem> {
     let mut down = plan.vetoes.services_of(Source::Delay);
     down.extend(applied.troubled());
@@ -86,12 +92,14 @@ fn failing(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, Problem> {
     failing
 }
 
+/// Makes a finding of a quarantine entry, with a hash that stays the same while the failure does.
 fn of_quarantine(key: ServiceKey, entry: &Quarantine) -> Finding {
     let version = &entry.target;
     let origin = match entry.until {
-        // Each further try may come at another commit.
+        // Each retry may come at another commit, so the definition and files identify the failure.
         Some(_) => format!("{} {}", version.compared_sha256(), version.files.key_text()),
-        // The entry of a failed tag takes on the definitions that go ahead beside it.
+        // The entry of a failed tag takes on each definition that is deployed beside it, so the
+        // commit identifies the failure.
         None => entry.commit.clone(),
     };
     let target = sha256(&format!("quarantined {origin} {}", version.image_id));
@@ -115,8 +123,8 @@ fn of_problem(plan: &Plan, key: ServiceKey, problem: Problem) -> Finding {
     Finding { fault, problem, role: Role::Beside }
 }
 
-/// Marks the failures that are the error. If the run has added advice to it, that is the first with
-/// its cause.
+/// Marks the findings that the `error` of the run tells of. If no finding equals the error, because
+/// the run has added advice to it, the first finding with the same cause is marked.
 fn mark_error(all: &mut [Finding], error: &Problem) {
     let is_verbatim = all.iter().any(|it| it.problem == *error);
     for finding in all.iter_mut().filter(|it| it.role == Role::Beside) {

@@ -1,5 +1,9 @@
-//! The last poll of a run at how its containers behave. It finds those that fail although the run has
-//! not touched them, and notes what later verdicts go by. Changes no container.
+//! Polls the containers once more before a run stores its record. Changes no container.
+//!
+//! Verification covers only what the run has changed. This module finds the other containers that
+//! fail, such as a `db` in a crash loop. It also updates the health baseline in the record: which
+//! health checks have passed, and how often containers have exited. Later verdicts compare a new
+//! version with that baseline.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +25,10 @@ use crate::reconcile::verify::{Verdict, restarting, unhealthy};
 use crate::state::Record;
 use crate::state::containers::health_baseline::HealthBaseline;
 
-/// Adds verdicts for failing containers that this run did not touch. A compose service without a record
-/// gets none, so that it is recorded as it runs; the first such problem is returned.
+/// Adds verdicts for failing containers that this run did not touch.
+///
+/// A compose service that the record does not have yet gets no verdict, since a bad one would keep
+/// it from being recorded as it runs. The first problem of such a compose service is returned.
 pub fn find_failing(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -57,13 +63,15 @@ pub fn find_failing(
     Ok(unrecorded)
 }
 
-/// The exit code is only known between two starts. It is left out to keep the message stable.
+/// The problem of a container in a crash loop. Its exit code is known only between two starts, and
+/// is left out to keep the message the same from run to run.
 fn crashing(container: &Container) -> Problem {
     restarting(&container.compose_service, &container.name, 0)
 }
 
-/// The problem of a container that has failed its probation, and the reason why it stays. It is good again
-/// once it is healthy, and has gone without a crash for as long as a probation.
+/// Returns the problem of a container that has failed its probation and was not rolled back, with
+/// the reason why it stays. The container is good again once it is healthy, and has gone without a
+/// crash for as long as a probation lasts.
 fn kept_failure(
     scope: RunScope<'_>,
     container: &Container,
@@ -87,7 +95,7 @@ fn kept_failure(
     Ok(None)
 }
 
-/// Continues the log of a container, unless the search for crash loops has just done so.
+/// Updates the log of a container's exits, unless the search for crash loops has just done so.
 fn update_exits(
     scope: RunScope<'_>,
     container: &Container,
@@ -104,7 +112,8 @@ fn update_exits(
     Ok(())
 }
 
-/// Enters how the containers of this run have done, and warns of each check that it has waived.
+/// Enters the checks and exits of this run's containers into the health baseline. Warns of each
+/// health check that verification has ignored because it has never passed.
 pub fn note(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -1,5 +1,9 @@
-//! Tells people of the orphans that are kept for their anonymous volumes, and forgets those that are gone or
-//! have returned.
+//! Keeps track of the orphans that stay after a run. An orphan is a container of a compose service
+//! that git no longer declares.
+//!
+//! An orphan with an anonymous volume is stopped and not removed, so that a revert finds its data
+//! again. Once the record is stored, this module tells people about such an orphan. It also forgets
+//! the stopped orphans that are gone or are part of the release again.
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Changes, Orphans, Reason, ServiceKey, Step};
@@ -17,7 +21,8 @@ use crate::state::containers::stopped_orphans;
 use crate::state::containers::stopped_orphans::Stage;
 use crate::state::runs::compared::remove_orphan;
 
-/// Returns true if a run leaves the containers of an action as orphans: it has stopped them, or had nothing to do.
+/// Returns true if an action is about an orphan whose containers stay: the run has only stopped
+/// them, or had nothing to do.
 pub fn is_kept(plan: &Plan, action: &Action) -> bool {
     action.reason == Reason::Orphan
         && (action.step == Step::Nothing || plan.observation.has_stopped(action))
@@ -29,7 +34,8 @@ pub fn with_volume(plan: &Plan) -> Keys {
     keys.filter(|key| plan.observation.observed.anonymous_volume(key).is_some()).collect()
 }
 
-/// Sends the notice of each that the run has stopped, or that leaves the release with the `new` record.
+/// Sends a notice for each orphan with an anonymous volume that the run has stopped, or that leaves
+/// the release with the `new` record.
 pub fn announce(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -90,7 +96,8 @@ pub fn forget_former(
             .service(&key)
             .is_some_and(|it| it.policy.changes != Changes::Observed);
         if let Some(past) = new.service(&key).filter(|_| is_managed) {
-            // Somebody else may have started it.
+            // renew takes the restart policy away from an orphan that it stops. If somebody else
+            // has started the container since, it still lacks that policy.
             restore_policy(scope.cx.clients.engine()?, &container.id, &past.definition["service"])?;
             stopped_orphans::forget(state, &container.id.0)?;
         }

@@ -1,4 +1,9 @@
-//! The error and the result of a run that was not rolled back.
+//! The record step of a run that was not rolled back: stores the record (the service's state file),
+//! and chooses the error and the result of the run.
+//!
+//! A run may meet several problems, but reports one error and one word, such as `changed` or
+//! `failed`. If `db` is down and `web` fails for lack of it, the error is that of `db`. The
+//! problems are added to the vetoes of the plan, which select the one to report.
 
 use super::{health_baseline, pending, release};
 use crate::decide::effective_version::Decision;
@@ -47,8 +52,8 @@ pub fn record(
     Ok(result(plan, record, applied, &decision))
 }
 
-/// Says for each compose service that is not good why it is not rolled back. For the `root` cause that
-/// goes into its problem, which is returned.
+/// Says why each compose service that is not good was not rolled back. The explanation for the
+/// `root` cause goes into its problem, which is returned. The others become notes in the report.
 fn explain_skipped_rollbacks(
     scope: RunScope<'_>,
     record: &Record,
@@ -118,8 +123,9 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
     }
 }
 
-/// The problem of the first compose service that fails or is in back-off while its dependencies are
-/// well. They are taken by name, so that the error stays the same from run to run.
+/// Returns the problem of the first compose service that fails or is in back-off although its
+/// dependencies are well. The compose services are taken in the order of their names, so that the
+/// error stays the same from run to run.
 fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
     let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
     failing.extend(applied.troubled());

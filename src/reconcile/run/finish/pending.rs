@@ -1,5 +1,10 @@
-//! Notes the changes that a run leaves undone, and warns of those that compose by hand would make.
-//! Changes nothing.
+//! Works out which changes a run leaves undone, for the record and the report. Changes nothing.
+//!
+//! Suppose that git has `web:2`, which waits for a window, while the release, the version that was
+//! last deployed, has `web:1`. The record then lists `web` as pending, and notes at which commit
+//! the compose files in the working tree stay. If those files or a local tag already lead to
+//! `web:2`, `docker compose up -d` by hand would deploy it past the wait, so the report warns of
+//! that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -31,7 +36,8 @@ pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -
         plan.actions.iter().any(|it| it.key() == done.key() && it.step == done.step)
     });
     let mut remaining = plan.remaining(&made);
-    // Healing has taken the place of a change that waits, and a new plan shows that again.
+    // An action on a compose service that does not follow git has only healed its release. The
+    // change from git still waits, and planning again brings it back into view.
     made.retain(|action| !target.follows_git(&action.key()));
     if !made.is_empty() {
         let next = target.actions(observation).into_iter();
@@ -73,7 +79,9 @@ pub fn after_run(
     if !record.is_release() && !target.has_waits() {
         return Ok(pending);
     }
-    // A revert ends a wait. But a closed window keeps the files in place that declare the reverted version.
+    // A revert in git ends a pending change. But a closed window keeps the compose files in place
+    // that declare the reverted version, so the changes that the working tree had are checked
+    // again.
     let were_in_tree = record.pending.changes.iter().filter(|change| change.in_tree.is_some());
     let mut in_doubt: Keys = were_in_tree.map(|change| change.key.clone()).collect();
     in_doubt.retain(|key| applied.action(key).is_none_or(|tried| !tried.makes()));
@@ -114,8 +122,9 @@ pub fn after_run(
     Ok(pending)
 }
 
-/// The dependencies of the `new` release. What git has `redeclared` keeps those that it had. One on a
-/// compose service that has left git is remembered, since a rollback may bring both back.
+/// Returns the `depends_on` of the `new` release, by project and compose service. A compose service
+/// that git has `redeclared`, and whose change is pending, keeps its old dependencies. A dependency
+/// on a compose service that has left git is remembered, since a rollback may bring both back.
 fn dependencies(
     target: &Target,
     new: &Record,
@@ -139,8 +148,9 @@ fn dependencies(
     all
 }
 
-/// The containers that nobody has started by hand, although they may not be of the release. A rollback
-/// leaves that of a one-shot on the failed version, and it is still there when the fix begins to wait.
+/// Returns the containers that must not be taken for ones started by hand, although they may differ
+/// from the release. A rollback leaves the container of a one-shot on the failed version, and that
+/// container is still there when the fix begins to wait.
 fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
     let record = &plan.observation.record;
     let present = plan.observation.ids_of(key);
@@ -152,7 +162,8 @@ fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
     }
 }
 
-/// Says which of the `pending` changes compose by hand would make.
+/// Returns a warning that names the `pending` changes which `docker compose up -d` by hand would
+/// make.
 pub fn warning(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -194,8 +205,9 @@ pub fn warning(
     Ok(Some(Problem::setup(Cause::StartsByHand, message, resolution)))
 }
 
-/// The entries for the stacks that have followed git, while another part of the service has kept the
-/// record's commit back. A change that is not verified yet may still return to the older files.
+/// Notes the commit of each stack whose files have followed git, while another part of the service
+/// keeps the record at an older commit. No entry advances while a change is unverified, since that
+/// change may still return to the older files.
 fn files_ahead(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -231,6 +243,7 @@ fn has_moved(stack: &Stack, older: &StackFiles, unmoved: &Unmoved) -> bool {
     older.paths.iter().any(|path| !unmoved.touches(path))
 }
 
+/// Returns true if compose files declare a compose service just as the release has it.
 fn is_release(declared: &Declaration, record: &Record) -> bool {
     record.service(&declared.key).is_some_and(|past| {
         past.image == declared.image
@@ -239,6 +252,8 @@ fn is_release(declared: &Declaration, record: &Record) -> bool {
     })
 }
 
+/// Returns true if the target gives a compose service another image than the release has, be it on
+/// this host already, in the registry, or still to be built.
 pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
     let Some(declared) = plan.target.desired.service(key) else { return false };
     let Some(image) = plan.observation.observed.images.get(&declared.image) else { return false };
@@ -248,7 +263,8 @@ pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
         || image.awaits_build(declared)
 }
 
-/// The mounted paths of a compose service that have other content in git. No record has that of a formerly tracked file.
+/// Returns the mounted paths of a compose service whose content in git differs from the release. A
+/// formerly tracked file counts too, because no record knows its content.
 pub fn changed_mounts<'p>(
     scope: RunScope<'_>,
     plan: &'p Plan,
@@ -263,8 +279,9 @@ pub fn changed_mounts<'p>(
     changed.map(|(path, _)| path).collect()
 }
 
-/// Returns true if the release's own reference would give compose the waiting image: its tag has
-/// moved or is gone, or compose pulls or builds it before every start.
+/// Returns true if compose by hand would start the waiting image under the reference that the
+/// release has: the local tag has moved or is gone, or compose pulls or builds the image before
+/// every start.
 fn gets_other_image(
     scope: RunScope<'_>,
     plan: &Plan,

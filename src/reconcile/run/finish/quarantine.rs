@@ -1,5 +1,10 @@
-//! Brings the quarantine up to date with what a run has learned: from the changes that went ahead beside a
-//! failed image, and from an old version that did no better.
+//! Updates the quarantine, the list of failed versions that are not tried again, before a run
+//! stores its record. Two things call for that:
+//!
+//! - A change has gone ahead beside a failed image. If the new image of a moved tag has failed and
+//!   a commit then changes a variable, the image must stay quarantined under the new definition.
+//! - The engine has started neither the new version nor the old one. That is no evidence against
+//!   the new version, which therefore gets another try.
 
 use crate::decide::effective_version::Decision;
 use crate::decide::needs::Keys;
@@ -11,7 +16,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::images::start_outage;
 use crate::state::{Quarantine, Record, ServiceRecord};
 
-/// Gives a target that the engine could not start a later try, if the old version has not started either.
+/// Schedules a retry of a quarantined version that the engine could not start, if the old version
+/// has not started either.
 pub fn excuse_unstarted(
     scope: RunScope<'_>,
     decision: &Decision,
@@ -28,7 +34,9 @@ pub fn excuse_unstarted(
             continue;
         }
         last.until = Some(scope.now() + CHANGE.after(last.tries));
-        // A compose service that stays down for a cause of its own must not hold the others again and again.
+        // The engine may be unable to start anything, so moved tags on this host are held back.
+        // That happens only the first time: a compose service that stays down for a cause of its
+        // own must not hold the others back again and again.
         let is_first =
             last.tries == 1 && !earlier.iter().any(|it| is_unstarted(it) && it.until.is_some());
         if is_first && let Err(problem) = start_outage::begin(scope, key) {
@@ -37,8 +45,10 @@ pub fn excuse_unstarted(
     }
 }
 
-/// Keeps such an image quarantined under the `new` definition. A companion that has had its change no
-/// longer waits for its culprit.
+/// Adapts the quarantine of the compose services that have changed while a failed version waits.
+///
+/// A failed image stays quarantined under the `new` definition. A companion, which only went back
+/// with a failed compose service (its culprit), loses its entry once it has had its change.
 pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
     let failed: Keys = decision.failures().map(|(key, _)| key.clone()).collect();
     let mut changed = Vec::new();
@@ -69,7 +79,8 @@ fn keeps_image(decision: &Decision, key: &ServiceKey) -> bool {
     decision.deferred_images().any(|(other, why)| other == key && why.is_failure())
 }
 
-/// The last failure of a moved tag, as if it had come with the definition of the `release`.
+/// Returns the last failure of a moved tag as a new entry, which combines the failed image with the
+/// definition of the `release`.
 fn redefined(entries: &[Quarantine], release: ServiceRecord) -> Option<Quarantine> {
     let mut of_tag = entries.iter().filter(|entry| entry.target.image == release.image);
     let failed = of_tag.rfind(|entry| entry.target.image_id != release.image_id)?;

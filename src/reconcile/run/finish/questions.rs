@@ -1,4 +1,10 @@
-//! What people have to hear about the changes that wait for them. Changes nothing.
+//! Collects at the end of a run what people have to hear about changes that wait for them. Changes
+//! nothing.
+//!
+//! A wait is announced when it begins. Suppose that `web` already waits for `renew approve`, and
+//! that a new commit makes `db` wait too. The result of the run stays the same, so this news needs
+//! a message of its own, an `Aside`. So do a new request to accept a refused change by commit, and
+//! an ID in `x-renew` that approves or accepts nothing on this host.
 
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Reason};
@@ -14,7 +20,7 @@ use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::record::pending::PendingChange;
 
-/// Compares the record with which a run has begun, the `old` one, with the one that it has stored.
+/// Finds the news by comparing the `old` record, with which the run began, with the stored one.
 pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> Questions {
     if plan.actions.iter().all(Action::is_quiet) {
         return Questions::default();
@@ -44,7 +50,8 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
         };
         tell(Reason::Deferred.name(), &message, Some(told_by));
     }
-    // A run has only one problem, so the failure of a neighbour would hide the line to commit.
+    // A run reports only one problem. The failure of another compose service would hide the
+    // refusal, and with it the line that a person has to commit to accept the change.
     if let Some(request) = new.pending.consent.request.as_ref().filter(|it| it.file.is_some())
         && applied.earlier_request.as_ref() != Some(request)
         && (plan.actions.iter().any(|action| action.reason == Reason::Refused)
@@ -74,8 +81,9 @@ fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
     ways
 }
 
-/// The changes that have come to wait with an earlier one, each with the step of its image in words. The request
-/// for approval names its own.
+/// Returns the changes that have newly joined an earlier wait, each with a text such as
+/// ` (web:1 -> web:2)` if its image changes. Failed changes are left out, and so are those that the
+/// request for approval names itself.
 fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, String)> {
     let was_held = old.hold.is_some() && old.order.is_none();
     if !was_held && old.pending.changes.iter().all(|earlier| new.pending.of(&earlier.key).is_none())
@@ -107,8 +115,9 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
     parts
 }
 
-/// Describes the IDs that the `earlier` settings lacked, if none of them is for this host although their stack
-/// waits for one. In any other case they are likely to be for other hosts.
+/// Describes the approving or accepting IDs that are new in `x-renew` since the `earlier` settings,
+/// if their stack waits for such an ID and none of them matches on this host. In any other case the
+/// IDs are likely to be meant for other hosts.
 fn stray_ids(plan: &Plan, (old, new): (&Record, &Record), earlier: &[Block]) -> Option<String> {
     let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
     let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));

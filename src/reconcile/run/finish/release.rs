@@ -1,4 +1,24 @@
-//! The record step of a run: stores the new release, numbers it, and puts it on probation.
+//! Stores the record at the end of a run, and decides whether it is a new release.
+//!
+//! The record is the state file of a service. The next run plans from it, and a rollback returns to
+//! a release, which is a numbered version of the record. So a number must always stand for the same
+//! versions, and a run that only repairs containers must not take a new one.
+//!
+//! Suppose that release 7 has `web:1` and `db`. A run that deploys `web:2` stores release 8 and
+//! puts `web` on probation, during which later runs can still roll it back. A run that only starts
+//! a stopped `db` stays at release 7. A run that finds all in order writes nothing.
+//!
+//! `store` works in this order:
+//!
+//! - It builds the new record with `record::after_run`, from what the run has done and observed.
+//! - It numbers the release. This comes early, because the number decides which snapshots expire,
+//!   and is noted with the compose files that stay behind git.
+//! - It lets other modules update their parts of the record, such as the quarantine, the snapshots
+//!   and the pending changes.
+//! - It writes the record, and only then deletes old releases, snapshots and decrypted files. If
+//!   renew is killed in between, the stored record does not rely on something half deleted.
+//! - If the write has succeeded, it compares the service with git and announces the orphans that it
+//!   keeps. Both describe the stored release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +50,9 @@ use crate::stacks::stack::builds::Sources;
 use crate::state::containers::departed;
 use crate::state::{Probation, Record, releases};
 
-/// Stores the record as it is after this run. An unchanged record causes no write.
+/// Builds and stores the record as it is after this run. An unchanged record causes no write.
+///
+/// `decision` says which version of each compose service is in effect at the end of the run.
 pub fn store(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -59,7 +81,10 @@ pub fn store(
     };
     let mut new = after_run(old, &deployment, scope.now());
     log_left_down(scope, old, &new);
-    // A service that is at rest on the target has its settings, also while no window is open.
+    // The `x-renew` settings that this run went by become those of the release once the whole
+    // service has arrived at the target commit. They also do if the service is at rest, with
+    // nothing to change, even while no window is open. A service without a release always takes
+    // them.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
         && decision.deferred_images().next().is_none()
         && applied.tried.is_empty()
@@ -92,6 +117,8 @@ pub fn store(
     if let Err(problem) = note_pending(scope, plan, (applied, decision), &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
+    // The data of a compose service that leaves the release stays on the host. Its last version is
+    // kept outside the record, so that a new compose service on that data can be compared with it.
     let leaving = old.services().filter(|(key, _)| new.service(key).is_none());
     if let Err(problem) = departed::add(&scope.cx.state, old.lock, leaving) {
         log::warn!("{}: {problem}", scope.name());
@@ -111,7 +138,8 @@ pub fn store(
     stored
 }
 
-/// Writes the `new` record, and then deletes the releases, copies and files that it does not need.
+/// Writes the `new` record, and then deletes the earlier releases, snapshots and decrypted files
+/// that it does not need. `n_kept` earlier releases stay.
 fn write(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -124,7 +152,9 @@ fn write(
     if new.release != old.release {
         releases::trim(&scope.cx.state, old.lock, n_kept)?;
     }
-    // Copies are deleted after the record is stored, or a kill would leave half of one as a snapshot.
+    // Snapshots are deleted only after the record is stored. Otherwise a kill would leave a half
+    // deleted folder that the record still lists as a snapshot. The deletions change the record, so
+    // it is stored again.
     if delete_unused(&mut new.data)
         | opened_files::tidy(scope.cx, scope.name(), &plan.target.stacks, new, old)
     {
@@ -133,8 +163,10 @@ fn write(
     Ok(())
 }
 
-/// The verdicts on the planned `actions`. After a failed snapshot the old container starts again, and its
-/// good verdict is not that of the new version.
+/// Returns the verdicts that are about the planned `actions`.
+///
+/// If a snapshot fails, the old container starts again in place of the planned new one. Its good
+/// verdict is left out, or the new version would be recorded as deployed.
 fn verdicts_of_planned(actions: &[Action], applied: &Applied) -> Verdicts {
     let mut verdicts = applied.verdicts.clone();
     for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
@@ -145,7 +177,7 @@ fn verdicts_of_planned(actions: &[Action], applied: &Applied) -> Verdicts {
     verdicts
 }
 
-/// Logs the containers that the `new` record is the first to leave down.
+/// Logs the containers that renew leaves down, unless the `old` record lists them already.
 fn log_left_down(scope: RunScope<'_>, old: &Record, new: &Record) {
     for entry in new.left_down.iter().filter(|entry| !old.left_down.contains(entry)) {
         let level = if entry.stopped_by.is_some() { log::Level::Info } else { log::Level::Warn };
@@ -153,8 +185,8 @@ fn log_left_down(scope: RunScope<'_>, old: &Record, new: &Record) {
     }
 }
 
-/// Enters the open ports into the `new` record, and returns the notes on them. If the engine does not
-/// answer, the next run looks again.
+/// Enters the ports on which the containers listen into the `new` record, and returns notes on them
+/// for the report. If the engine does not answer, the next run tries again.
 fn note_ports(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -168,7 +200,9 @@ fn note_ports(
     notes
 }
 
-/// Enters the pending changes into the `new` record, and the warning about them into the report.
+/// Enters the changes that are left undone into the `new` record, and warns in the report if
+/// `docker compose up` by hand would make them. A run that only heals during a build leaves this to
+/// the run that builds.
 fn note_pending(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -187,7 +221,7 @@ fn note_pending(
     Ok(())
 }
 
-/// Removes the images and private names that the `new` record no longer needs.
+/// Removes the images, and renew's private tags for images, that the `new` record no longer needs.
 fn tidy_images(scope: RunScope<'_>, plan: &Plan, old: &Record, new: &mut Record) {
     let Plan { target, observation, .. } = plan;
     pulled_tags::tidy(scope.cx.clients, old, new, observation);
@@ -199,7 +233,8 @@ fn tidy_images(scope: RunScope<'_>, plan: &Plan, old: &Record, new: &mut Record)
     }
 }
 
-/// Makes `new` the next release if the run deployed or removed something.
+/// Gives `new` the next release number and its probation, if the run has deployed or removed
+/// something, or has adopted another version.
 fn number_release(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -214,27 +249,33 @@ fn number_release(
         matches!(applied.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
             && !applied.open.contains(key)
     });
+    // A removal gets a verdict only if it fails.
     let removed_any = applied.tried.iter().any(|action| {
         action.step == Step::Remove
             && comparison.is_change(action)
             && old.service(&action.key()).is_some()
             && !applied.verdicts.contains_key(&action.key())
     });
-    // A first deployment is a release once nothing of it has failed or is open.
+    // A first deployment in which nothing has succeeded, and something has failed or awaits its
+    // verdict, is only provisional and gets no number.
     new.provisional = is_first && deployed.is_empty() && !new.attempts.is_empty();
     let has_changed = !deployed.is_empty() || is_first || removed_any;
     if new.provisional || !has_changed && !has_adopted_other_version(old, new) {
         return;
     }
+    // A run archives the old release before it changes containers. This run has only adopted
+    // another version, so the old release is archived here.
     if !has_changed && let Err(problem) = releases::add(&scope.cx.state, old.lock, old, usize::MAX)
     {
         log::warn!("{}: {problem}", scope.name());
     }
+    // After a rollback the current number is not the highest, and no number is used twice.
     new.newest_release = new.newest_release.max(new.release) + 1;
     new.release = new.newest_release;
     new.went_back = false;
     new.probation = begin_probation(scope, applied, &deployed);
-    // A success ends the retries of a compose service. A quarantine without an end stays.
+    // A successful change drops the quarantine entries of its compose service that only wait for a
+    // retry. An entry without a time for a retry stays, so that its version is not tried again.
     for (project, services) in &mut new.quarantine {
         services.retain(|name, entries| {
             if deployed.contains_key(&ServiceKey::new(project, name)) {
@@ -246,8 +287,9 @@ fn number_release(
     new.quarantine.retain(|_, services| !services.is_empty());
 }
 
-/// Returns true if containers of another version have become the release without a change of this
-/// run, as after `docker compose up` by hand. A number never changes its content.
+/// Returns true if the `new` record has containers of another version although this run has changed
+/// nothing, as after `docker compose up` by hand. That takes a new release number, because the
+/// content behind a number never changes.
 fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
     new.services().any(|(key, now)| {
         old.service(&key).is_some_and(|past| {
@@ -261,7 +303,9 @@ fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
     })
 }
 
-/// The probation of those `deployed` compose services for which containers were created.
+/// Returns the probation for the `deployed` compose services that have got new containers, which
+/// the value in the map says. There is none if no container was created or `verify.probation` is
+/// zero.
 fn begin_probation(
     scope: RunScope<'_>,
     applied: &Applied,

@@ -1,5 +1,9 @@
-//! Warns the other users of a tag that a run has moved. Their own next run may be a week away, and until
-//! then compose by hand would give them the new image. Changes no container.
+//! Warns other services that a run has moved a local tag which they use too. Changes no container.
+//!
+//! Suppose that `shop` and `wiki` both use `postgres:17`, and that the run of `shop` has deployed a
+//! newer image under that tag. The next run of `wiki` may be a week away, and until then
+//! `docker compose up` by hand would give it the new image. This is checked when the record of
+//! `shop` is stored.
 
 use crate::config::Service;
 use crate::docker::reference::listed;
@@ -12,7 +16,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::record::pending::SharedTag;
 use crate::state::{Record, pause};
 
-/// Enters into the `new` record from which images it has taken their tags, for `renew status`.
+/// Notes in the `new` record which tags the run has moved away from the images of other services,
+/// for `renew status`, and sends a notice about each service that needs one.
 pub fn note(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -1,5 +1,9 @@
-//! Gives the lease slot back once the change is good. A slot that is kept after a failure stops the
-//! other hosts. Changes no container.
+//! Gives the lease slot back at the end of a run, once the change is good. Changes no container.
+//!
+//! Hosts that share a lease must take one of its slots before they change a service. If `web:2`
+//! fails here, this host keeps its slot, which stops the other hosts from deploying the same
+//! version. The journal is this host's file of the slots that it holds and the changes made under
+//! them, so a later run can give the slot back.
 
 use std::collections::BTreeSet;
 
@@ -28,8 +32,9 @@ enum Progress {
     Failed(ServiceKey),
 }
 
-/// Gives the slot back, unless a change made under it is open or has failed. Also finds the slot of
-/// a run that was killed. Asks no server if the journal is empty, or if it has just refused.
+/// Gives the slot back, unless a change made under it is open or has failed. That includes the slot
+/// of a run that was killed. No lease server is asked if the journal is empty, or if the server has
+/// just refused a slot.
 pub fn settle(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -1,5 +1,8 @@
-//! The report of a run: its beginning, its end with `clean_script`, and findings that need no
-//! action.
+//! Writes the report of a run, from which its output, its history and its notices are made.
+//!
+//! `begin` starts the report once the stacks are resolved. `finish` is the clean-up step at the end
+//! of the run: it runs `clean_script`, gives the lease slot back, and enters the result. The module
+//! also collects findings that lead to no action, such as a registry that could not be asked.
 
 use chrono::{DateTime, Utc};
 
@@ -35,7 +38,8 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
     if scope.is_rollback() {
         return report;
     }
-    // The values of an earlier model say nothing about a target that does not resolve.
+    // If the target does not resolve, the stacks are those of an earlier commit, and their values
+    // say nothing about the target.
     if target.stacks.fallen_back.is_none() {
         warn_of_values(scope, target, &mut report);
     }
@@ -94,7 +98,7 @@ pub fn finish(
         }
         report.remarks = Some(remarks(scope, plan));
         warn_of_stacks(scope, plan, report);
-        // These are for the status. The report has had their notes since it began.
+        // The status shows these warnings. `begin` has already put the same into the notes.
         report.warnings.extend(settings::misspelt_names(scope, &plan.target.stacks));
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.open.is_empty()
@@ -107,7 +111,8 @@ pub fn finish(
             log::warn!("{}: {note}", scope.name());
             report.notes.push(note);
         }
-        // Only the run that builds can tell if the change under a slot has ended.
+        // A run that heals during a build leaves the lease slot alone. Only the run that builds can
+        // tell whether the change for which the slot was taken has ended.
         if !scope.is_beside_build()
             && let Err(problem) = slot_return::settle(scope, plan, applied, result)
         {
@@ -175,9 +180,11 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
     let mut remarks = Remarks { approval_id, has_unhealthy, ..Remarks::default() };
     for (name, image) in &plan.observation.observed.images {
-        // In the containerd store the request for the image's own digest may be the one that failed.
+        // With the containerd image store, the failed lookup may be that of the image's own digest
+        // and not that of its name.
         let mut asked = [name].into_iter().chain(&image.digests);
-        // A base that is not here may be a misreading of a Dockerfile, and else its build says so.
+        // A base image that is not on this host is not reported. renew may have misread the
+        // Dockerfile, and otherwise the build reports the failure.
         let is_used = image.local_id.is_some()
             || plan.actions.iter().any(|it| it.image.declared.as_ref() == Some(name));
         if matches!(image.registry, Registry::Unknown(_))
@@ -209,6 +216,7 @@ fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
         || scope.cx.shared_projects.is_claimed(key)
 }
 
+/// Notes the starting point of the run, from which the history later explains its changes.
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
     let mut baseline = Baseline {
@@ -222,7 +230,8 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     for (project, recorded) in &record.projects {
         for (name, service) in &recorded.services {
             let key = ServiceKey::new(project, name);
-            // A wait may end later in this run. From none, any container is more.
+            // A compose service without replicas counts as grown, because its wait may end later in
+            // this run, and any container is then an addition.
             let replicas = target.effective().service(&key).map_or(0, |new| new.replicas);
             let has_grown = service.replicas == 0 || replicas > service.replicas;
             if has_grown || record.data.is_undone(&key, service) {
