@@ -1,5 +1,24 @@
-//! The two ends of a rollback: quarantining the failed target, and reporting the result. Between
-//! them an ordinary run restores the current release, so the run after a kill plans the very same.
+//! Begins and ends the automatic rollback of a change that has failed its verification.
+//!
+//! A rollback has no code of its own for replacing containers. The record, the service's state
+//! file, still describes the release from before the change. Once the failed version is in
+//! quarantine there, an ordinary run plans that release in place of git's version.
+//!
+//! Suppose that a commit upgrades `web` and `db`, and that the new `web` crashes. `web` is then a
+//! culprit, and `db` is a companion: it has not failed, but goes back too because `web` depends on
+//! it. `verify::failure` has made that choice. The rollback takes three steps:
+//!
+//! - `quarantine` enters the new versions of both into the quarantine, notes whether their data is
+//!   to be restored from a snapshot, and stores the record.
+//! - The run calls an inner run, which reads that record and brings the old containers back.
+//! - `Reversal::conclude` merges the report of the inner run into that of the outer one, whose
+//!   error remains the crash of `web`.
+//!
+//! The record is stored before any container goes back. So if renew is killed during the rollback,
+//! the next run plans the very same, and does not try the failed version again.
+//!
+//! `probation` handles a change that fails after its run has ended. `forward` handles an old
+//! version that fails in the rollback.
 
 pub mod forward;
 pub mod probation;
@@ -32,7 +51,8 @@ use forward::Returning;
 /// The limit is for obstacles that appear only once the old container is gone.
 const PROMPT_RETRIES_MAX: u32 = 3;
 
-/// Stores and returns the record with the failed targets in quarantine.
+/// Returns the record with the failed versions and their companions in quarantine. The record is
+/// also stored, if that is possible.
 pub fn quarantine(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -46,8 +66,11 @@ pub fn quarantine(
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
         let tried = applied.action(key);
         let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
+        // If the new version may work in spite of the failure, `forward` may return to it when the
+        // old version fails too.
         let may_work = match applied.verdicts.get(key) {
-            // It may have migrated its data, and come up after a few more restarts.
+            // A container with mounts may have migrated its data, and may come up after a few more
+            // restarts.
             Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
                 plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())
             }
@@ -63,6 +86,10 @@ pub fn quarantine(
             forward: may_work.then_some(Forward::Possible),
             ..Quarantine::new(target, &scope.cx.target.id, now, &problem.cause, &message)
         };
+        // Some failures are no evidence against the version: the cause lies outside it, as with a
+        // full disk, or the change of an earlier run was judged right after a restart of the
+        // engine. Such a version is tried again after a back-off. If the preflight check can see
+        // the obstacle, that check replaces the back-off for the first few tries.
         let may_pass = culprit == key
             && (!problem.cause.speaks_against_target()
                 || tried.is_none() && engine_restarted(scope));
@@ -75,7 +102,8 @@ pub fn quarantine(
                 && tried.is_some_and(|action| fails_preflight(scope, plan, action));
         }
         record.quarantine(key, entry);
-        // A container that has reloaded its files keeps what it has read, so it must be replaced.
+        // A container that was signalled to reload its files keeps what it has read, even when the
+        // old files are back. The record forgets the container, so that the rollback replaces it.
         let recorded = record.service_mut(key);
         if let Some(recorded) = recorded.filter(|_| tried.is_some_and(|it| it.step == Step::Signal))
         {
@@ -87,6 +115,8 @@ pub fn quarantine(
     }
     record.attempts.retain(|_, services| !services.is_empty());
     untie(plan, applied, failure, &mut record);
+    // A change may have moved a compose service here from another directory. Its old version has to
+    // know which of its mounts to use.
     for key in culprits.keys().chain(companions).filter(|key| current.has_moved_over(key)) {
         record.keep_old_places(key);
     }
@@ -100,14 +130,19 @@ pub fn quarantine(
     }
     log::warn!("{name}: {summary}; rolling back");
     if let Err(problem) = scope.cx.state.store(current.lock, &record) {
-        // The target will be tried again some day, but the rollback must happen all the same.
+        // Without the stored entry the failed version will be tried again some day, but the
+        // rollback must happen all the same.
         log::warn!("{name}: {problem}");
     }
     record
 }
 
-/// Frees the changes that stay although they went back with one of the culprits before. The new failure of that
-/// culprit would otherwise revive their wait, and some of them would be undone without the others.
+/// Removes outdated companion entries from the quarantine.
+///
+/// Suppose that `db` went back with `web` in an earlier rollback. This run has deployed the same
+/// `db` again, and `web` has failed again, but this time `db` stays. Its old entry still names
+/// `web` as its culprit, so the new failure would make `db` wait once more. Some of the changes
+/// that are to stay would then be undone without the others.
 fn untie(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record) {
     let Failure { culprits, companions, .. } = failure;
     for action in &applied.tried {
@@ -131,7 +166,12 @@ fn untie(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record)
     }
 }
 
-/// Notes in a record what becomes of the data in a rollback.
+/// Notes in the `record` what becomes of the data in the rollback. The inner run carries that out.
+///
+/// If compose services go back with their data, their snapshots become due for a restore. Otherwise
+/// the snapshots may become a last resort, which is restored only if the old version fails on the
+/// present data. That needs an explicit `on_failure: "rollback"` for every culprit, and that all
+/// changed users of the data go back or are completed one-shots.
 fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
     let Failure { culprits, companions, with_data, data } = failure;
     let goes_back = |key: &ServiceKey| culprits.contains_key(key) || companions.contains(key);
@@ -149,13 +189,14 @@ fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
     }
 }
 
-/// The reason why a run calls another.
+/// The reason why a run calls an inner run.
 pub enum Reversal {
     /// A change has failed.
     Back(Box<Failure>),
     /// The old versions of these compose services have failed in a rollback.
     Forward(Returning),
-    /// An old version has failed. Its data goes back after all, or the order for it is undone.
+    /// An old version has failed. Either its data is restored after all, as a last resort, or the
+    /// `renew rollback` that has brought it back is undone.
     Again,
 }
 
@@ -186,6 +227,8 @@ impl Reversal {
     }
 }
 
+/// Gives the outer `report` its error after the inner run has ended with the `rollback` report.
+/// Returns `RolledBack` only if an old version has come back without a failure of its own.
 fn conclude(
     failure: &Failure,
     rollback: ServiceReport,
@@ -196,7 +239,8 @@ fn conclude(
     if let Some(error) = &mut report.error {
         error.trouble = Trouble::Engine;
     }
-    // Even a rollback that succeeds ends with an error, which says that the target waits.
+    // Even an inner run that succeeds ends with an error, which says that git's version is
+    // quarantined or retried later. Any other error means that the rollback has failed.
     if let Some(problem) = rollback.error
         && !matches!(problem.cause, Cause::Quarantined | Cause::RetriedLater)
     {
@@ -240,7 +284,8 @@ fn conclude(
     Outcome::RolledBack
 }
 
-/// The culprit for which a compose service goes back: itself, a dependency, or else the first.
+/// Returns the failed compose service because of which `key` goes back, with its problem: `key`
+/// itself, else a failed dependency, else the first culprit.
 fn culprit_for<'a>(
     target: &Target,
     failure: &'a Failure,
@@ -264,11 +309,13 @@ fn engine_restarted(scope: RunScope<'_>) -> bool {
     matches!(is_up_since(engine, now - SETTLING, now), Ok(false))
 }
 
+/// Returns true if the preflight check finds an obstacle to the action, such as a taken port.
 fn fails_preflight(scope: RunScope<'_>, plan: &Plan, action: &Action) -> bool {
     let impossible = preflight::impossible(scope, plan, std::slice::from_ref(action), &[]);
     impossible.is_ok_and(|impossible| !impossible.is_empty())
 }
 
+/// Returns how often this same version has been tried, according to its quarantine entry.
 fn earlier_tries(record: &Record, key: &ServiceKey, target: &ServiceRecord) -> u32 {
     let entries = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
     for entry in entries.into_iter().flatten() {

@@ -1,4 +1,9 @@
-//! What the steps of a run share about copies of data: the need for one, its record, and its return.
+//! What several steps of a run need to know about snapshots, the copies of users' data that are
+//! taken before an image changes.
+//!
+//! `snapshot_need` plans a snapshot, and `forecast` describes it for `renew plan`. After a failure,
+//! `data_rollback` decides whether it may be restored, with facts from `since_snapshot`.
+//! `data_record` keeps the list of snapshots in the service's state file up to date.
 
 pub mod data_record;
 pub mod data_rollback;

@@ -1,5 +1,9 @@
-//! The verify step of a run, once each wave has its verdicts: the soak, the service's own URL, and
-//! the poll of work in progress.
+//! The verify step of a run, which completes the verdicts on the changed containers.
+//!
+//! The apply step has already waited for each container to come up. Three checks follow: the
+//! containers must stay up for a while (`soak`), `health.local_url` must answer (`own_url`), and a
+//! container that would be rolled back is spared if it may be migrating data (`at_work`). That
+//! check is last because it needs to know what would go back, which `failure` finds.
 
 pub mod at_work;
 pub mod failure;

@@ -1,5 +1,9 @@
-//! Finds the compose services whose old version fails in a rollback although the new one worked.
-//! They go forward again: most likely the new version has migrated their data.
+//! Undoes a rollback in which the old version fails, although the new one may have worked.
+//!
+//! Suppose that a healthy new `db` went back only because `web` failed, and that the old `db`
+//! crashes. Most likely the new version has migrated the data, so `db` goes forward again: its
+//! quarantine is lifted, and an inner run deploys the new version. This is checked after
+//! verification, in the rollback itself and in later runs while the rollback is recent.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +22,8 @@ use crate::state::{Forward, Quarantine, Record};
 /// The compose services that go forward again, with the failure that causes it.
 pub type Returning = BTreeMap<ServiceKey, Problem>;
 
-/// Finds the compose services whose rollback has failed, and the dependencies that went back too.
+/// Finds the compose services whose old version has failed after a rollback, and those of their
+/// dependencies that went back only because another compose service failed.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -41,6 +46,8 @@ pub fn find(
     for (key, problem) in failed {
         let Some(entry) = entry_of(plan, record, &key) else { continue };
         let is_recent = record.attempt(&key).is_some() || scope.now() - entry.since < probation;
+        // A crash always counts. A failed check counts only if the new version had not failed by
+        // itself, and went back with another compose service.
         let is_worse = match problem.cause {
             Cause::Exited | Cause::Restarting => true,
             Cause::Unhealthy | Cause::NotListening => entry.with.is_some(),
@@ -62,13 +69,15 @@ pub fn find(
     Ok(returning)
 }
 
-/// The entry that keeps a compose service on its old version, if it may leave that again.
+/// Returns the quarantine entry that keeps a compose service on its old version, if the entry
+/// allows going forward again.
 fn entry_of<'r>(plan: &Plan, record: &'r Record, key: &ServiceKey) -> Option<&'r Quarantine> {
     plan.target.waits().get(key).filter(|wait| Wait::follows_failure(wait))?;
     record.last_quarantine(key).filter(|entry| entry.forward == Some(Forward::Possible))
 }
 
-/// Releases the targets of the `returning` compose services. An ordinary run then deploys them.
+/// Lifts the quarantine of the `returning` compose services and stores the record. An ordinary run
+/// then deploys their new versions.
 pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &Returning) {
     for (key, problem) in returning {
         let entries =
@@ -76,7 +85,8 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &R
         if let Some(entry) = entries.and_then(|entries| entries.last_mut()) {
             entry.forward = Some(Forward::Taken);
         }
-        // An old version that was never good has taken no data which the new place lacks.
+        // The new version may use mounts to which a person has moved the data. An old version that
+        // was never good has taken no data which those lack, so the move is accepted again.
         if record.attempt(key).is_some() {
             let mounts = used_mounts(record, key);
             record.accepted.extend(mounts);

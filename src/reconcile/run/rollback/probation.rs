@@ -1,5 +1,25 @@
-//! Finds changes that were verified and then failed within their probation. It only returns the
-//! record to the earlier release; the plan then rolls the containers back.
+//! Finds changes that passed their verification and then failed within their probation.
+//!
+//! A run watches a new container only for seconds. Suppose that `web:2` became release 8, and runs
+//! out of memory again and again five minutes later. Until `verify.probation` is over, each run
+//! therefore begins by inspecting the containers of the last change.
+//!
+//! This module touches no container. It quarantines `web:2`, and sets the record (the service's
+//! state file) back to release 7. It runs before the plan is made, so the same run then finds that
+//! `web` differs from the record, and rolls it back like any other drift.
+//!
+//! Minutes after a change, a failure may well have another cause, and a needless rollback does
+//! harm. So the review narrows the failures down in this order:
+//!
+//! - It looks for a symptom: a failing health check, an exit or restarts. Only a container with a
+//!   symptom costs the further questions to the engine.
+//! - It drops a failure that is excused, which means that something else explains it: a stop by a
+//!   person, a restart of the engine, a vanished mount or device, or a neighbouring container such
+//!   as `db` that was down. Restarts do not count either if the old version had as many.
+//! - It leaves a failed version in place if that must not go back, as after a migration or under
+//!   `on_failure: "keep"`, and returns the reason.
+//! - It sets the remaining failed compose services back, with the other changes of the release. A
+//!   good one with data stays unless it has a tie, such as a dependency, to a failed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +52,7 @@ use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::repository::torn_files;
 use crate::state::{Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases};
 
-/// The compose services that have failed on probation.
+/// The compose services that have failed on probation, each with a cause and a message.
 type Faults = BTreeMap<ServiceKey, (Cause, String)>;
 
 /// A change on probation.
@@ -63,7 +83,8 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
     let review = Review { scope, record, probation, times };
     let mut baseline = record.pending.baseline.clone();
     let mut faults = review.find_faults(&mut baseline, &mut skipped_rollbacks)?;
-    // Read even without a fault, so that a broken file is logged before it is needed.
+    // The earlier releases are read even if nothing has failed, so that a broken file is logged
+    // before a rollback needs it.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
     faults.retain(|key, (cause, message)| {
@@ -72,7 +93,9 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
             .or_else(|| earlier.is_none().then(|| "there is no earlier release".to_owned()));
         let Some(why) = why else { return true };
         log::warn!("{}: {message}; not rolled back, because {why}", scope.name());
-        // Healing starts and judges one that has exited.
+        // The health baseline remembers the containers that stay, so that later runs go on
+        // reporting them. A container that has exited needs no entry, since healing starts and
+        // judges it.
         let running = record.service(key).filter(|_| *cause != Cause::Exited);
         let ids = running.into_iter().flat_map(|release| &release.containers);
         baseline.failed.extend(ids.map(|id| (id.clone(), why.clone())));
@@ -95,14 +118,17 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
 }
 
 impl Review<'_> {
-    /// Finds the compose services of which a recorded container failed by itself. Adds those that a
-    /// neighbour excuses to `skipped_rollbacks`, and their exits to the `baseline`.
+    /// Finds the compose services of which a recorded container has failed by itself. A compose
+    /// service whose failure is excused goes into `skipped_rollbacks`. The exits of all containers
+    /// go into the health `baseline`.
     fn find_faults(
         &self,
         baseline: &mut HealthBaseline,
         skipped_rollbacks: &mut SkippedRollbacks,
     ) -> Result<Faults, Problem> {
         let (clients, mut faults) = (self.scope.cx.clients, Faults::new());
+        // A container that has started on a file which a power cut had torn says nothing about the
+        // change.
         let torn = torn_files::by_container(&self.scope.cx.state);
         for (project, names) in &self.probation.services {
             for container in clients.observed_containers(project)? {
@@ -134,7 +160,8 @@ impl Review<'_> {
         Ok(faults)
     }
 
-    /// The exits of a container. One without a log had not restarted by the end of its soak.
+    /// Returns the updated log of a container's exits. A container for which the record has no log
+    /// had not restarted by the end of its soak, the watch right after the change.
     fn exits(&self, key: &ServiceKey, seen: &Inspected) -> Result<ExitLog, Problem> {
         let baseline = &self.record.pending.baseline;
         let unbroken = ExitLog::since(seen.created.unwrap_or_default(), 0);
@@ -145,8 +172,9 @@ impl Review<'_> {
         Ok(log)
     }
 
-    /// Counts the exits since the soak that speak against the change. Those of a present crash loop always
-    /// do, and the other failed ones unless the old version had as many.
+    /// Counts the exits since the soak that speak against the change. The exits of a present crash
+    /// loop always count. Other failed exits count unless the old version had as many, which the
+    /// record knows as its `habit`.
     fn crashes(&self, key: &ServiceKey, seen: &Inspected, log: &ExitLog) -> u64 {
         let (now, changed) = (self.scope.now(), self.times.changed);
         let (soak, failures) = (self.scope.service.verify.soak, log.failures_after(changed));
@@ -164,8 +192,8 @@ impl Review<'_> {
         }
     }
 
-    /// Marks the exits that the `neighbours` or a start of the engine explain. A later run may no longer
-    /// see that cause.
+    /// Marks the exits that the `neighbours` or a start of the engine explain. The marks are kept
+    /// in the log, because a later run may no longer see that cause.
     fn excuse_exits(&self, log: &mut ExitLog, neighbours: &Neighbours) -> Result<(), Problem> {
         let (engine, changed) = (self.scope.cx.clients.engine()?, self.times.changed);
         let has_stayed_up = is_up_since(engine, changed, self.scope.now())?;
@@ -176,7 +204,8 @@ impl Review<'_> {
         Ok(())
     }
 
-    /// Judges one container.
+    /// Judges one container. Returns the cause and a message if it fails its probation. If a
+    /// vanished path or a neighbour excuses the failure, the reason goes into `skipped_rollbacks`.
     fn fault(
         &self,
         container: &Container,
@@ -196,6 +225,7 @@ impl Review<'_> {
         if !(is_unhealthy || has_exited || has_restarted) || !self.failed_by_itself(seen)? {
             return Ok(None);
         }
+        // No version can work while the source of a mount or a device is missing.
         let mut gone = vanished::of_container(clients.engine()?, container)?;
         gone.extend(self.record.service(&key).into_iter().flat_map(vanished::devices));
         if let Some(path) = gone.first() {
@@ -217,6 +247,8 @@ impl Review<'_> {
                     format!("{name} restarted {} times after its change", times.max(unexcused));
                 (Sign::Restarted { times, unexcused }, Cause::Restarting, message)
             } else if is_unhealthy {
+                // A container that has started again since the change, or was never verified, gets
+                // `verify.timeout` to become healthy.
                 let is_unproven = started > self.times.changed || self.probation.unverified;
                 let is_early = is_unproven && now - started < self.times.timeout;
                 let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
@@ -251,8 +283,9 @@ impl Review<'_> {
         is_up_since(&engine, since.unwrap_or(self.times.changed.max(started)), now)
     }
 
-    /// The neighbours of a container, with the recorded compose services that it needs or names
-    /// and that have lost their containers.
+    /// Returns the containers around the failing one, whose state may excuse its failure. A
+    /// recorded compose service that it depends on or names as a host, and that has lost its
+    /// containers, is added as a missing neighbour.
     fn neighbours(&self, key: &ServiceKey, seen: &Inspected) -> Result<Neighbours, Problem> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
@@ -290,7 +323,8 @@ impl Review<'_> {
         Ok(neighbours)
     }
 
-    /// The dependencies according to the cached models.
+    /// Returns the dependencies according to the cached models, since the run has not resolved its
+    /// stacks yet.
     fn dependencies(&self) -> Graph {
         let mut by_project: BTreeMap<String, Dependencies> = BTreeMap::new();
         for index in 0..self.scope.service.stacks.len() {
@@ -305,6 +339,8 @@ impl Review<'_> {
         Graph::new(&by_project)
     }
 
+    /// Returns the reason why a compose service must not be rolled back, if there is one. A
+    /// completed one-shot in the change may be such a reason, since it may have migrated data.
     fn hindrance(&self, key: &ServiceKey) -> Option<String> {
         let mut changed = self.probation.keys();
         let one_shot = changed.find(|key| self.record.service(key).is_some_and(|it| it.completed));
@@ -315,8 +351,9 @@ impl Review<'_> {
         hindrance(self.scope, self.record, key, one_shot.as_ref())
     }
 
-    /// Returns the record in which the failed compose services are as in `earlier`, with all that
-    /// go back along.
+    /// Returns the record in which the failed compose services are as in the `earlier` release, and
+    /// their new versions are quarantined. The other changes since that release go back with them,
+    /// except those that are worth keeping or must not go back.
     fn go_back(
         &self,
         faults: &Faults,

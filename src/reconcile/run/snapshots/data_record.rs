@@ -1,5 +1,10 @@
-//! Keeps the copies of a service's data in step with its runs: finishes what a run before has
-//! ordered, and lets snapshots go with their releases.
+//! Keeps the snapshots in a service's record (its state file) in step with its runs.
+//!
+//! A snapshot is `Fresh` while its change is being judged, and only then may a failure lead renew
+//! to restore it by itself. Afterwards it is `Kept` for a restore by hand, until it expires with
+//! its release. A run may be killed at any point, so each run first finishes a restore that has
+//! begun, and reviews a snapshot that is still fresh. At its end a run lets old snapshots expire,
+//! and reports what became of the data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -28,7 +33,7 @@ use crate::sys::container;
 use crate::sys::disk::folders;
 use crate::sys::disk::fs::free_bytes;
 
-/// Deletes unused copies, and finishes a restore that has begun.
+/// Deletes unused snapshots, and finishes a restore that has begun.
 ///
 /// # Errors
 /// Fails if the restore does. No container may be created then.
@@ -53,7 +58,9 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
     record.store()
 }
 
-/// Decides if the snapshot of a killed run may still be restored by itself.
+/// Decides whether renew may still restore the fresh snapshot of a killed run by itself. If users
+/// may have written data since, the snapshot is kept only for a restore by hand. If no change or
+/// rollback has begun, it is given up.
 pub fn review(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -63,8 +70,8 @@ pub fn review(
         return Ok(());
     };
     let Plan { target, observation, .. } = plan;
-    // After a reboot the old containers may have run again and taken writes. Only they show that, so it
-    // is checked before they are replaced.
+    // After a reboot the old containers may have run again and taken writes. Only those containers
+    // show that, so it is checked before they are replaced.
     let others_wrote = || {
         let changed: Keys = plan
             .actions
@@ -96,7 +103,9 @@ pub fn review(
     record.store()
 }
 
-/// Ends the run's claim on its snapshot in the `new` record, and forgets the stops that are over.
+/// Turns the fresh snapshot of this run into a kept one in the `new` record. Of the compose
+/// services that were taken down for a snapshot or a restore, the record keeps only those that
+/// renew still has to start.
 pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
     let is_owed = |key: &ServiceKey| {
         let mut actions = applied.tried.iter().chain(&plan.actions);
@@ -122,8 +131,9 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Rec
     new.data.contexts = contexts_with_copies(scope.service, stacks, &new.data, scope.cx.git);
 }
 
-/// Lets the data go back after all if `on_failure` demands a rollback, whose old version has failed
-/// without it. Returns false if no copy is meant for that.
+/// Makes the snapshots that were kept as a last resort due for a restore. This is for an explicit
+/// `on_failure: "rollback"` whose old version has failed on the present data. Returns false if
+/// there is no such snapshot.
 pub fn use_last_resort(record: &mut Record) -> bool {
     record.data.due = std::mem::take(&mut record.data.last_resort);
     if record.data.due.is_empty() {
@@ -141,7 +151,8 @@ pub fn expire(
     (old, n_kept): (&Record, usize),
     new: &mut Record,
 ) -> Vec<String> {
-    // No snapshot expires while an order is open, because that may restore it.
+    // No snapshot expires while an order of `renew rollback` is open, because the order may restore
+    // it.
     if new.order.is_some()
         || new.data.at(CopyStage::Kept).count() + new.images.for_snapshots.len() == 0
     {
@@ -184,7 +195,7 @@ pub fn give_up(
         report.notes.push(announce_deletion(scope, copy));
         copy.stage = CopyStage::Unused;
     }
-    // A half deleted copy must not pass for a snapshot.
+    // The record is stored first, so that a half deleted folder never passes for a snapshot.
     record.replace(rest)?;
     delete_unused(&mut record.data);
     Ok(())
@@ -218,7 +229,8 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
     }
     let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
     if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
-        // Then the data that is set aside is the copy on which the ordered release has just failed.
+        // If a rollback by hand is being undone, the data that is set aside is the snapshot on
+        // which the old release has just failed. It is not offered for another restore.
         let is_undone =
             record.order.as_ref().is_some_and(|it| matches!(it.stage, OrderStage::Undoing { .. }));
         let parts = Vec::from_iter(data.at(CopyStage::SetAside(until)));
@@ -250,8 +262,9 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
     }
 }
 
-/// The snapshot to offer after a failure, with the command that restores it. One that was taken beside an
-/// earlier failure belongs to no release, but is still the data from before this change.
+/// Returns the snapshot to offer after a failure, with the command that restores it. A snapshot
+/// that was taken while an earlier failed change was in place belongs to no release, but still has
+/// the data from before this change.
 fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)> {
     let of_release = snapshot_before_failure(record);
     if let Some(copy) = of_release.filter(|_| record.is_release()) {
@@ -262,7 +275,9 @@ fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)
     Some((copy, format!("renew restore {name} --copy {}", copy.id())))
 }
 
-/// The snapshot of the current release, if its last failure is that of another image on the same data.
+/// Returns the snapshot of the current release, if it was taken for this change, if another image
+/// has since failed on its data, or if the service is held. There is none while an order of
+/// `renew rollback` is open.
 fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
     let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
     let last_failure = all.map(|entry| entry.since).max();

@@ -1,4 +1,10 @@
-//! Finds the data that may go back with a failed change, or the reason why it stays. Changes nothing.
+//! Decides after a failed change whether its snapshot may be restored, or finds the reason why the
+//! data stays. Changes nothing.
+//!
+//! A restore takes away all that was written since the snapshot. That is right if only a crashing
+//! `web` could have written to `db`, and wrong if `web` has taken orders meanwhile. The question is
+//! asked for a circle: data together with its owners, which mount it writable, and their clients. A
+//! circle goes back as a whole or not at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,16 +30,16 @@ use crate::reconcile::snapshots::users::Users;
 use crate::state::snapshots::ChosenSnapshots;
 use crate::state::{CopyStage, DataCopy, Record, pause};
 
-/// The snapshot that a failed change has run on.
+/// The snapshot that was taken before a failed change, and whether it may be restored.
 #[derive(Default)]
 pub struct DataRollback {
-    /// Its copies.
+    /// The folders of the snapshot.
     pub copies: ChosenSnapshots,
     /// The changed owners and clients of that data.
     pub users: Keys,
-    /// The reason why it does not go back by itself.
+    /// The reason why renew does not restore the snapshot by itself.
     pub stays: Option<Stays>,
-    /// Otherwise, the containers that must not talk to an owner until it has gone back.
+    /// If it is restored, the containers that must not talk to an owner until then.
     pub silences: Silences,
 }
 
@@ -47,9 +53,9 @@ pub struct Change<'a> {
 /// The failed compose services that may have worked all the same.
 #[derive(Default)]
 pub struct Served {
-    /// Those that have, but for a port.
+    /// Those that have worked, except that a port was missing.
     pub surely: Keys,
-    /// Those that are not known to have failed by more than a check.
+    /// Those that are only known to have failed a check, and so may have answered a caller.
     pub if_called: Keys,
 }
 
@@ -97,8 +103,9 @@ pub fn find(
     }))
 }
 
-/// Looks once more, right before the owners stop for a restore that renew has begun by itself. Finds a
-/// reason that has come up since the verdict on the snapshot that was `taken` then.
+/// Checks once more, right before the owners stop for a restore that renew has begun by itself.
+/// Returns a reason to leave the data that has come up since `find` judged the snapshot, such as a
+/// pause or a call to an owner. `taken` is the time of the snapshot.
 pub fn late_reason(
     scope: RunScope<'_>,
     plan: &Plan,

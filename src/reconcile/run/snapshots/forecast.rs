@@ -1,5 +1,10 @@
-//! Says beforehand what a snapshot has and lacks, and what a failure would mean for the data. Changes no
-//! container.
+//! Tells in `renew plan` what a snapshot would have and lack, and what a failure of the change
+//! would mean for the data. Changes no container.
+//!
+//! People should learn before an upgrade that, for instance, the data of `db` would not be restored
+//! because `db` publishes a port. So this module applies the rules of `data_rollback` to an
+//! imagined failure. An owner is a compose service that mounts the data writable, and a client is
+//! one that uses an owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +32,7 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
             copied = snapshot.circle;
         }
         Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
-        // The row of a blocked change has its obstacle.
+        // The blocked change already shows this obstacle in its row of the plan.
         Ok(None) if plan.snapshot.scans.borrow().values().any(Result::is_err) => {}
         Ok(None) => {
             notes.extend(scanner(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
@@ -46,7 +51,8 @@ pub fn left_out(plan: &Plan) -> Option<String> {
     (!reasons.is_empty()).then(|| format!("left out of the snapshot: {}", reasons.join("; ")))
 }
 
-/// Names the listed data that is not `copied`, since no new image has a tie to it.
+/// Names the data in the `snapshot` list that is not `copied`, because no compose service with a
+/// new image is connected to it.
 fn untied(scope: RunScope<'_>, plan: &Plan, copied: &Circle) -> Option<String> {
     let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
         - &copied.members;
@@ -65,7 +71,8 @@ fn untied(scope: RunScope<'_>, plan: &Plan, copied: &Circle) -> Option<String> {
     (!left.is_empty()).then(|| format!("not copied for this change: {}; {advice}", left.join(", ")))
 }
 
-/// Says who is held, what a failure would mean for the data, and what would not go back with it.
+/// Says which clients are kept down during the change, what a failure would mean for the data, and
+/// which data a restore would not bring back.
 fn describe(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -116,7 +123,9 @@ fn describe(
     Ok(notes)
 }
 
-/// Judges the case that some compose services have `failed`, and nobody has talked to an owner.
+/// Judges an imagined case: these compose services have `failed`, and nobody has talked to an
+/// owner. Returns the containers whose silence a restore needs, or the possible writer that rules a
+/// restore out.
 fn if_failing(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -144,7 +153,7 @@ fn if_failing(
     let mut since = since_snapshot::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
     since.outsiders.clear();
     for neighbours in since.neighbours.values_mut() {
-        // The held clients still run now.
+        // The clients that will be kept down during the change are still running at this point.
         neighbours.retain(|it| it.key.as_ref().is_none_or(|key| !since.down.contains(key)));
         for neighbour in neighbours.iter_mut().filter(|it| it.contact != Contact::Direct) {
             neighbour.contact = Contact::Never;

@@ -1,4 +1,10 @@
-//! Collects the containers that run beside copied data, for `decide::snapshots`. Changes nothing.
+//! Finds out which containers could have reached the data of a snapshot since it was taken. Changes
+//! nothing.
+//!
+//! A restore would lose their writes, such as those that came through a tunnel container in the
+//! network of `db`. This module collects the neighbours and their traffic, and `decide::snapshots`
+//! judges them. A circle is the copied data with its members: the compose services that mount it
+//! writable, and their clients.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +20,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::neighbours::Neighbourhood;
 use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
 
-/// Adds the neighbours to the members of a circle that `ran` since a snapshot was `taken`.
+/// Collects the neighbours and outside callers of the members of a circle that `ran` since a
+/// snapshot was `taken`.
 pub fn observe(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -37,7 +44,8 @@ pub fn observe(
     })
 }
 
-/// Calls `work` after a last poll. Only the run that has `taken` the snapshot has seen all traffic.
+/// Polls the traffic a last time, and calls `work` with the result. Only the run that took the
+/// snapshot, at the time `taken`, has seen all traffic since.
 pub fn with_neighbourhood<T>(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -52,8 +60,9 @@ pub fn with_neighbourhood<T>(
     work(&Neighbourhood::of(members.engine, traffic, &members.keys)?)
 }
 
-/// Selects the `clients` that a running container needs without a tie that says so. They listen, and either
-/// a container has been talking to them, or one of another service is in their network.
+/// Selects the `clients` that cannot be kept down during a change, because a running container
+/// needs them although no compose file says so. Such a client listens on a port, and either a
+/// container has been talking to it, or a container of another service is in its network.
 pub fn in_demand(
     scope: RunScope<'_>,
     plan: &Plan,

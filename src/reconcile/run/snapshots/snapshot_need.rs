@@ -1,5 +1,11 @@
-//! Plans the snapshot of a change: which new images need one, who stops for it, and what keeps it from
-//! being taken. Changes no container.
+//! Plans the snapshot of a change: which new images need one, which containers stop for it, and
+//! what keeps it from being taken. Changes no container.
+//!
+//! Suppose that `snapshot` lists the volume of `db`, and that `web` gets a new image, which may
+//! migrate the database. `db` is the owner of that data, since it mounts it writable, and `web` is
+//! a client of `db`. Data, owners and clients that are connected by such ties form a circle, which
+//! stops and is copied at one moment. An unchanged client such as `backup` may be held, which means
+//! kept down until the change is judged, so that a restore loses none of its writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -41,19 +47,22 @@ pub struct SnapshotPlan {
     pub stopping: Vec<Container>,
     /// The compose services that stay down until the change is judged.
     pub held: Keys,
-    /// The ties to what is outside the snapshot, each under one place of its circle.
+    /// The ties to something outside the snapshot, such as a database of another stack. Each is
+    /// listed under one data path of its circle.
     pub outside: BTreeMap<PathBuf, OutsideTie>,
 }
 
 pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan) -> DataScanner<'a> {
     let RunScope { cx, service, .. } = scope;
-    // What `snapshot: true` takes must not fail later, which would block the change.
+    // Under `snapshot: true`, unfit data is left out and must not fail later, which would block the
+    // change. So a real run probes every place beforehand.
     let is_final = service.snapshots_all_data() && !scope.is_preview();
     let probe = if is_final { Probe::Everywhere } else { Probe::InDoubt };
     DataScanner { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
 }
 
-/// The listed data and the ties to it, found once in a run.
+/// Returns the data that `snapshot` lists and the ties of compose services to it. Both are found
+/// once in a run.
 pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
     let found = plan.snapshot.data.get_or_init(|| {
         let listed = scanner(scope, plan).listed()?;
@@ -63,8 +72,8 @@ pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, Data
     found.as_ref().map_err(Problem::clone)
 }
 
-/// The compose services to which `actions` give an image that calls for a snapshot. Any may, as long as
-/// the listed data is not found.
+/// Returns the compose services to which `actions` give an image that calls for a snapshot. If the
+/// listed data cannot be found, every new image counts.
 pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let snapshot_for = if scope.service.starts_first() {
         SnapshotFor::Owners
@@ -136,13 +145,16 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
     scans.entry(places).or_insert_with(|| scanner(scope, plan).scan(&listed, earlier, &own)).clone()
 }
 
-/// The part of a circle in which anything is copied. Nobody stops for the rest.
+/// Returns the circle around the data that is really copied. No container stops for data that the
+/// `scan` has left out.
 fn copied_circle(ties: &DataTies, scan: &DataScan) -> Circle {
     let places: BTreeSet<PathBuf> = scan.parts.iter().map(|part| part.place.clone()).collect();
     ties.circle(&ties.owners(&places))
 }
 
-/// Finds what would not go back with a circle under `snapshot: true`. Listed data may go back alone.
+/// Finds a tie from a circle to something that would not be restored with it, such as a database of
+/// another stack. This matters only under `snapshot: true`: data that a person has listed by name
+/// may be restored alone.
 pub fn outside_tie(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -156,7 +168,8 @@ pub fn outside_tie(
     if circle.places.iter().all(is_named) {
         return Ok(None);
     }
-    // The record knows only the data that was copied.
+    // A circle that was made from the record has only the data that was copied, so it is widened to
+    // all data of its members.
     let circle = &ties.circle(&circle.members);
     Outside { state: &scope.cx.state, members: &plan.members(scope)?, listed, ties, circle }.tie()
 }
@@ -206,7 +219,8 @@ impl SnapshotPlan {
         Ok(Some(snapshot))
     }
 
-    /// Chooses the clients that stay down, so that the data could go back by itself.
+    /// Chooses the clients that stay down until the change is judged, so that their writes cannot
+    /// rule out an automatic restore.
     fn to_hold(
         &self,
         scope: RunScope<'_>,
@@ -227,7 +241,8 @@ impl SnapshotPlan {
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` lacks something of a circle, so that none of it goes back by itself.
+    /// Returns true if `snapshot: true` lacks something of a circle, so that renew restores none of
+    /// its data by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
         circle
             .places
@@ -235,7 +250,8 @@ impl SnapshotPlan {
             .any(|place| self.scan.left_out.contains_key(place) || self.outside.contains_key(place))
     }
 
-    /// Makes the stops and starts of settled compose services actions of the plan.
+    /// Shows in the plan that compose services which have nothing else to do stop for the snapshot
+    /// and start again.
     pub fn enter(&self, plan: &mut Plan) {
         let mut starts = Vec::new();
         restarts(&mut starts, &self.stopping);
@@ -274,7 +290,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked 
         .into_map()
 }
 
-/// Finds a job that runs on the data which `actions` need copied. A stop would make it begin anew.
+/// Finds a job, such as a migration, that is running on the data of which `actions` need a
+/// snapshot. Stopping the job would make it begin anew.
 pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
     let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
     let (_, ties) = data(scope, plan).ok()?;

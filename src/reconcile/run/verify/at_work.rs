@@ -1,6 +1,10 @@
-//! The last poll before a rollback: a container that is visibly at work on its data may be in the
-//! middle of a migration, and is left running. If it does not come up, a person has to decide. Changes
+//! The last check before a rollback: measures whether a container is at work on its data. Changes
 //! no container.
+//!
+//! Suppose that the new `web` is still unhealthy at its timeout because it is migrating `db`. A
+//! rollback in the middle of that could ruin the data. So renew measures the processor and disk use
+//! of both for some seconds. If either is busy, that excuses `web`: it is left running, and a later
+//! run judges it. If it does not come up, it counts as stalled, and a person has to decide.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,9 +34,10 @@ use crate::wait::{PAUSE_MAX, Resumable};
 
 /// The time for which a container that failed by its timeout is measured. A migration has pauses.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The least such time, and that for containers which would only go back with another.
+/// The shortest measurement. It also applies to containers that have not failed, and would only go
+/// back with another.
 const WINDOW_MIN: Duration = Duration::from_secs(3);
-/// The time after its timeout for which the work of a lasting process excuses a container.
+/// The time after its timeout for which a container is excused by the work of a long-lived process.
 const PATIENCE: TimeDelta = TimeDelta::minutes(30);
 
 /// The reason why a change stays although its work no longer excuses it.
@@ -94,8 +99,8 @@ impl WorkCheck {
         Ok(WorkCheck { meters, overdue, began, window })
     }
 
-    /// Waits for the end of the measurement. The compose services that are at work, or have come
-    /// up meanwhile, are undecided from then on.
+    /// Waits for the end of the measurement. The compose services that are at work, or have come up
+    /// meanwhile, get the verdict `Undecided`, which keeps them from being rolled back.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -186,8 +191,9 @@ impl WorkCheck {
     }
 }
 
-/// Names the port, the check or the URL that a late container still owes. Its verdict advises more time,
-/// which a container that stays has anyway.
+/// Returns a problem that names the port, health check or URL which a late container still lacks.
+/// The problem in its verdict advises a longer timeout, which is no help for a container that is
+/// left running anyway.
 fn lack(
     scope: RunScope<'_>,
     applied: &Applied,
@@ -210,8 +216,11 @@ fn lack(
     Ok(Some(Problem::engine(verdict.cause.clone(), message, resolution)))
 }
 
-/// Returns true if its `work` no longer excuses a late container. That lasts: once a person has been
-/// called, a pause in the work neither takes the alarm back nor causes a rollback.
+/// Returns true if its `work` no longer excuses a late container: only short-lived processes do it,
+/// as under a supervisor that restarts a crashing program, or it has gone on for too long.
+///
+/// A container stays stalled. Once a person has been called, a pause in the work neither takes the
+/// alarm back nor causes a rollback.
 fn is_stalled(
     scope: RunScope<'_>,
     plan: &Plan,

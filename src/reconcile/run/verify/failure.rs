@@ -1,4 +1,9 @@
-//! Collects the facts from which `decide::failure` finds the changes to roll back. Changes nothing.
+//! Turns the verdicts of a run into the list of changes to roll back. Changes nothing.
+//!
+//! Suppose that a commit upgrades `web`, `db` and `wiki`, and that `web` crashes. Whether `db` and
+//! `wiki` go back too depends on their data, and on their ties to `web`, such as a dependency or a
+//! shared volume. This module collects those facts during and after verification, and
+//! `decide::failure` applies the rules to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,9 +39,9 @@ pub struct Failure {
     pub culprits: BTreeMap<ServiceKey, Problem>,
     /// The compose services that go back with them.
     pub companions: BTreeSet<ServiceKey>,
-    /// Those of both that go back with their data.
+    /// The culprits and companions whose data is restored from a snapshot too.
     pub with_data: Keys,
-    /// The snapshot that they have run on.
+    /// The snapshot that was taken before their change.
     pub data: DataRollback,
 }
 
@@ -85,7 +90,8 @@ pub fn find(
     Ok(Consequences { failure, skipped_rollbacks, open, data_stays })
 }
 
-/// Selects the `failed` compose services that only a check speaks against.
+/// Selects the `failed` compose services that have failed only a check, and so may have served
+/// users. A restore of their data would lose what those users wrote.
 fn served(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -110,8 +116,9 @@ fn served(
     Ok(served)
 }
 
-/// The compose services without a verdict. That includes a change whose containers somebody else has
-/// replaced, as compose by hand may: the next run judges those.
+/// Returns the compose services whose verdict is undecided, each with the reason. That includes a
+/// change whose containers somebody else has replaced, as compose by hand may: the next run judges
+/// the new containers.
 fn undecided(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -130,7 +137,8 @@ fn undecided(
     all
 }
 
-/// The facts about a run in which some compose services have `failed`, but for those about data.
+/// Collects the facts for `decide::failure` about a run in which some compose services have
+/// `failed`. The caller adds the facts about snapshots.
 fn verdicts(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -141,7 +149,8 @@ fn verdicts(
     let Plan { target, observation, .. } = plan;
     let mut created = Comparison::new(plan, record).changed(applied);
     let predecessors = succession::predecessors(scope, record);
-    // A stack that takes over from another goes back as a whole, and to that one.
+    // A new stack that replaces one which has left git goes back as a whole, and its predecessor
+    // runs again.
     let succeeds = !predecessors.is_empty();
     if succeeds {
         let made = applied
@@ -198,7 +207,7 @@ fn verdicts(
     }
 }
 
-/// The changes and first starts among the `failed`.
+/// Describes the `failed` compose services that have changed, or belong to a first deployment.
 fn faults(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -221,7 +230,8 @@ fn faults(
     faults
 }
 
-/// The failures that speak against a target, or leave a compose service down.
+/// Returns the failures that speak against the new version, or leave a compose service down. An
+/// action that has only deployed the current release again does not count.
 fn against_change(
     plan: &Plan,
     record: &Record,
@@ -260,7 +270,8 @@ fn describe<'k>(
     ties::describe(scope, &versions, &applied.initial_state.dependencies, failed)
 }
 
-/// Finds the changes among `actions` that were cut off too often to be tried again.
+/// Finds the changes among `actions` that were cut off, as by a kill of renew, too often to be
+/// tried again.
 pub fn cut_off_too_often(
     scope: RunScope<'_>,
     record: &Record,
@@ -288,8 +299,8 @@ pub fn cut_off_too_often(
     (!culprits.is_empty()).then(|| Failure { culprits, ..Failure::default() })
 }
 
-/// Finds a compose service that has failed in the earlier version or on the data which this run has
-/// brought back.
+/// Returns the problem of a compose service that has failed after this run brought back its earlier
+/// version or its earlier data.
 pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
     let mut failed = applied.failed();
     failed.retain(|key, problem| {

@@ -1,5 +1,9 @@
-//! The check of `health.local_url` after a change, and the commonest cause of its silence: a
-//! dependent that keeps the old address of a replaced container.
+//! Checks after a change that the service's own URL, `health.local_url`, still answers.
+//!
+//! The commonest cause of silence is not the new version but an outdated address. Suppose that the
+//! URL leads to an nginx `proxy` in front of `api`, and that the new `api` container has got
+//! another IP address, while nginx keeps the old one. So after some seconds of silence such
+//! dependents are restarted once. Only if the URL stays silent does the change count as failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,17 +35,18 @@ use crate::wait::Resumable;
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
 
-/// The edges from the publisher of the URL to what stands behind it.
+/// The relations that lead from the container which publishes the URL's port to the compose
+/// services that it needs for an answer.
 const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];
 
 /// The wait for `health.local_url`.
 pub struct UrlCheck {
-    /// The compose services that its silence speaks against.
+    /// The changed compose services, which are suspected if the URL stays silent.
     changed: BTreeSet<ServiceKey>,
-    /// The dependents that are still to be restarted if it stays silent, each with the time at which
-    /// the last container that it needs was replaced.
+    /// The dependents that are still to be restarted if the URL stays silent, each with the time at
+    /// which the last container that it needs was replaced.
     stale: BTreeMap<ContainerId, (Container, Option<DateTime<Utc>>)>,
-    /// The monotonic time since which it is asked.
+    /// The monotonic time since which the URL is asked.
     since: Duration,
     patience: Duration,
 }
@@ -64,8 +69,8 @@ impl UrlCheck {
         }
         let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
         for key in &changed {
-            // A dependent is fine if the address has stayed. After a rollback it may have that of the
-            // failed container.
+            // The dependents need no restart if the address has stayed. After a rollback they may
+            // still have the address of the failed container, so they are always candidates then.
             if !plan.target.restores(key) && has_moved(applied, key, containers) == Some(false) {
                 continue;
             }
@@ -79,7 +84,8 @@ impl UrlCheck {
         UrlCheck { changed, stale, since, patience: scope.service.verify.timeout }
     }
 
-    /// Waits for the URL to answer. The silence of one that did not answer before proves nothing.
+    /// Waits for the URL to answer. If it did not answer before the change, its silence proves
+    /// nothing.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or TLS cannot be set up.
@@ -162,7 +168,7 @@ impl UrlCheck {
 }
 
 /// Selects the `changed` compose services that publish the port of the URL, or that its publisher
-/// needs. Selects all if none is known to.
+/// needs. If none of them is known to stand behind the URL, all are selected.
 fn behind_url(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -178,7 +184,8 @@ fn behind_url(
     if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
 }
 
-/// The declared edges, and those to the `containers` that a compose service names.
+/// Returns the declared dependencies, plus an edge wherever a definition names one of the
+/// `containers` as a host.
 fn graph(plan: &Plan, containers: &[Container]) -> Graph {
     let mut graph = plan.target.graph();
     for other in containers {
@@ -198,7 +205,8 @@ fn host_names(plan: &Plan, container: &Container) -> HostNames {
     HostNames::declared(&container.compose_service, definition, [container])
 }
 
-/// Names the dependents under which a replaced container got another address.
+/// Returns a note for each dependent that kept running while a container that it needs was replaced
+/// and got another address.
 pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<String>, Problem> {
     let mut notes = Vec::new();
     let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();
@@ -244,7 +252,8 @@ fn has_moved(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> O
     applied.addresses.get(key).map(|before| !before.is_subset(&now))
 }
 
-/// The containers that depend on a replaced compose service or name it, and have run since before.
+/// Returns the containers that depend on a replaced compose service or name it as a host, and have
+/// been running since before the replacement.
 fn running_dependents<'c>(
     plan: &'c Plan,
     applied: &'c Applied,
@@ -262,7 +271,8 @@ fn running_dependents<'c>(
         };
         let depends =
             other.project == key.project && definition["depends_on"].get(&key.service).is_some();
-        // A database names its client as a user, not as a host.
+        // The definition of a database may have the name of its client as a user name. That is no
+        // host name, so what the replaced compose service needs itself is left out.
         let names = hosts.are_in_definition(definition) && !needed.contains(&other.key());
         other.state == State::Running
             && !other.belongs_to(key)

@@ -1,4 +1,8 @@
-//! The soak of a change: good containers must stay good for a while.
+//! The soak: the containers that a run has created or started must stay up for `verify.soak`.
+//!
+//! A new `web` may look good at first and crash five seconds later. So once all containers of the
+//! change have their first verdict, the good ones are watched together, and a failure replaces that
+//! verdict. This module also discards failures that an outage of the engine has caused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -20,12 +24,13 @@ use crate::wait::{Halt, Resumable};
 
 /// The watch of a change whose containers have been verified.
 pub struct Soak {
-    /// A second poll of the containers that crashed in their wave: a later one may have brought
-    /// what they need.
+    /// A second poll of the containers that crashed when they were first verified. A container that
+    /// was started after them may have brought what they need.
     second_poll: Watch,
     /// The watch of the good containers, once it has begun.
     watch: Option<Watch>,
-    /// True if the run only heals, so that no rollback and no lease slot depend on the watch.
+    /// True if the run only heals, so that no rollback and no lease slot depend on the watch. The
+    /// soak then ends early when another container dies.
     yields_to_fault: bool,
 }
 
@@ -86,8 +91,11 @@ impl Soak {
     }
 }
 
-/// Returns true if all that would be watched goes back with a failed compose service, which is down meanwhile.
-/// One with data must have come up, or the work of its start would pass for a migration.
+/// Returns true if the soak can be skipped, because all that it would watch is rolled back anyway
+/// with a failed compose service, which is down in the meantime.
+///
+/// A container with data must be healthy or idle first. Otherwise `at_work` would take the work of
+/// its start for a migration.
 fn all_go_back(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -121,8 +129,9 @@ fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
 }
 
 /// Passes the `result` of applying and watching on, unless the engine went away meanwhile. A
-/// failure during an outage is no evidence: the attempts are excused, and the next run verifies
-/// them.
+/// failure during an outage is no evidence against a change. The attempts, the record's entries for
+/// the begun changes, are then marked as excused: the outage does not count as an interruption, and
+/// the next run verifies them.
 ///
 /// # Errors
 /// Fails with the error of `result`, or else with the outage.
