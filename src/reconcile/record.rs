@@ -1,5 +1,17 @@
-//! Builds the record of the current release after a run.
-//! A compose service that is neither settled nor acted on keeps its old record.
+//! Builds the record that a run leaves: the state file that describes a service's current release.
+//!
+//! Later runs compare git with the record to find what has changed, and a rollback recreates
+//! containers from it. So it must say what has really been deployed, which may be less than git
+//! declares. Suppose that a commit changes `web` and `db`, and also `nginx.conf`, which `proxy`
+//! reloads on a signal. If `web` is good, `db` has to wait and `proxy` has reloaded, then `web`
+//! gets a new entry, `db` keeps its old one, and `proxy` keeps its definition but gets the new
+//! file. A change that is not known to be good stays an attempt, which the next run verifies.
+//!
+//! `after_run` first decides the entry of each declared compose service. It then adds those that
+//! have left git or whose project is being renamed, since their fate depends on the new entries.
+//! The commit comes last, and advances only once the whole service has arrived at it.
+//!
+//! The submodules build parts of the record, and turn a finished run into history and events.
 
 pub mod attempt;
 pub mod compared;
@@ -29,7 +41,7 @@ use crate::state::{Projects, Record, ServiceRecord};
 
 pub use deployment::Deployment;
 
-/// The record after a run. Equal to the old one when nothing happened.
+/// Returns the record after a run. It equals the `old` one if nothing happened.
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
     let stopped = deployment.observation.record.stopped.clone();
@@ -44,7 +56,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
         for (name, hash) in &desired.topology {
-            // A changed definition was not applied, so the recorded hash still describes it.
+            // A network or volume keeps its recorded hash, as a changed definition was not applied.
             let existing = existed.and_then(|past| past.topology.get(name)).unwrap_or(hash);
             project.topology.insert(name.clone(), existing.clone());
         }
@@ -122,8 +134,8 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
     }
 }
 
-/// The records of compose services that left git and still have containers. One that returns, to
-/// any service, is compared with its record. Former projects are kept without being observed.
+/// Returns the entries of compose services that left git and still have containers. If one returns,
+/// to any service, it is compared with its entry. Former projects are kept without being observed.
 fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
     let observed = deployment.stacks.projects();
     let mut left = Projects::new();
@@ -141,7 +153,7 @@ fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Proj
     left
 }
 
-/// The new record of a compose service, or `None` if the old one stays.
+/// Returns the new entry of a compose service, or `None` if the old one stays.
 fn record_service(
     deployment: &Deployment<'_>,
     stack: &Stack,
@@ -158,7 +170,7 @@ fn record_service(
         return None;
     }
     let change = definition_change(deployment, key, action, declared)?;
-    // The verdict is on what an earlier run has made, and the next change has not begun.
+    // The verdict is about containers of an earlier run, since the planned change has not begun.
     if action.makes()
         && deployment.observation.unproven.contains(key)
         && !deployment.tried.iter().any(|it| it.belongs_to(key))
@@ -170,7 +182,8 @@ fn record_service(
     now.completed |= action.step == Step::Nothing
         && declared.lifetime == Lifetime::OneShot
         && past.is_some_and(|past| past.completed && past.containers == now.containers);
-    // An old container starts in place of a refused change, whose reference is not that of its image.
+    // An old container has started in place of a refused change. Git's image reference is not that
+    // of its image, so the recorded reference stays.
     if let Some(past) = past.filter(|past| action.starts_again() && past.image_id == now.image_id) {
         now.image.clone_from(&past.image);
         now.image_digests.clone_from(&past.image_digests);
@@ -275,8 +288,8 @@ enum DefinitionChange {
     FilesDelivered,
 }
 
-/// The origin of the running definition: `Foreign` if any container is foreign, `Declared` if all
-/// are declared, else `Known`.
+/// Says where the definition of the containers came from: `Foreign` if somebody else made any from
+/// another definition than git's, `Declared` if somebody made all from git's, else `Known`.
 fn running_definition(observation: &Observation, key: &ServiceKey) -> Definition {
     if observation.facts_of(key).any(|fact| fact.definition == Definition::Foreign) {
         Definition::Foreign
@@ -287,12 +300,12 @@ fn running_definition(observation: &Observation, key: &ServiceKey) -> Definition
     }
 }
 
-/// Updates the containers and the image in the record of a service that was not recreated.
+/// Updates the containers and the image in the entry of a compose service that was not recreated.
 ///
 /// The definition stays, since drift that `recreate_on` ignores was not applied. It is replaced if
 /// only the compose version changed it, or if somebody else applied the declared one. The files
 /// stay as recorded, and so does the hash of the env file, unless it was unknown or its new content
-/// does not concern the service.
+/// does not concern the compose service.
 fn refresh(
     past: &ServiceRecord,
     now: ServiceRecord,
@@ -315,6 +328,7 @@ fn refresh(
     let kept = past.env_sha256.as_ref().filter(|_| !is_spared);
     let env_sha256 = now.env_sha256.as_ref().and(kept.or(now.env_sha256.as_ref()));
     let now = ServiceRecord { env_sha256: env_sha256.cloned(), ..now };
+    // `unlike` marks containers that renew has taken over and that no known commit declares.
     let is_declared = past.unlike.is_none() || past.runs_as_declared(&now.definition_sha256);
     if is_declared && (same_meaning || by_compose_alone) {
         return ServiceRecord { labels, files: past.files.clone(), whole: past.whole, ..now };
@@ -338,6 +352,7 @@ fn refresh(
     }
 }
 
+/// Returns the entry of a compose service as declared, with its present containers and their image.
 fn current(
     deployment: &Deployment<'_>,
     stack: &Stack,
@@ -348,7 +363,8 @@ fn current(
     let containers: Vec<_> = deployment.observation.containers_of(key).collect();
     let ids = deployment.observation.ids_of(key);
     let image_id = match (containers.first(), past) {
-        // The record may know their image by the id of an equal one.
+        // The containers are the same, and the record may know their image by the id of an equal
+        // image. That id stays.
         (Some(first), Some(past))
             if past.containers == ids && first.image_manifest_digest.is_some() =>
         {
@@ -380,7 +396,7 @@ fn digests(observation: &Observation, id: &str, past: Option<&ServiceRecord>) ->
     }
 }
 
-/// The record that a compose service will have once the action is applied.
+/// Returns the entry that a compose service will have once the action is applied.
 pub fn goal(
     stacks: &Stacks,
     desired: &Desired,
@@ -395,14 +411,15 @@ pub fn goal(
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
     let goal = declared_record(stack, name, declared, past, unmoved)?;
-    // After a rollback a container belongs to the other directory only if it has a mount there.
+    // `elsewhere` is the directory from which somebody else had started the containers. After a
+    // rollback a container belongs to that directory only if it has a mount there.
     let stays = !action.follows() || !goal.binds_elsewhere.is_empty();
     let elsewhere = goal.elsewhere.clone().filter(|_| stays);
     Some(ServiceRecord { elsewhere, ..goal })
 }
 
-/// The record of a compose service as declared, with the files that it really sees. Container ids
-/// and the image id are left empty.
+/// Returns the entry of a compose service as declared, with the files that it really sees. Those
+/// differ from git where paths are `unmoved`. Container ids and the image id are left empty.
 pub fn declared_record(
     stack: &Stack,
     name: &str,

@@ -1,4 +1,9 @@
-//! Builds the record of a change that is stored before any container stops.
+//! Writes down the changes that a run is about to make, before any container stops.
+//!
+//! Each such entry in the service's record (its state file) is an attempt. If renew is killed after
+//! it has created the new `web`, the attempt tells the next run that the container is renew's own
+//! and still has to be verified. The record also keeps how the old version behaved, such as the
+//! ports on which it listened, since that cannot be seen once its container is gone.
 
 use super::{elsewhere, goal};
 use crate::decide::plan::{Action, Desired, ServiceKey, Step};
@@ -45,7 +50,8 @@ pub fn begin(
         if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
             release.listened.clone_from(&listened);
         }
-        // An earlier attempt has seen the old version, and what runs now is none to go by.
+        // If there is an earlier attempt, it has noted how the old version behaved. What runs now
+        // may be the unverified new version, which must not become the health baseline.
         if record.attempt(&action.key()).is_none() {
             let habits = &mut begun.pending.baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
@@ -82,8 +88,9 @@ pub fn begin(
     begun
 }
 
-/// The version of a compose service that was never good but runs, as with a wrong health check.
-/// A rollback returns to it, since removing the compose service would leave less running.
+/// Returns the version of a compose service that runs although it was never verified as good, as
+/// with a wrong health check. A rollback returns to that version, since removing the compose
+/// service would leave less running.
 fn serving_without_record<'o>(
     record: &Record,
     observation: &'o Observation,

@@ -1,4 +1,10 @@
-//! Stores how a run has left its service against git. A run that finds the same as the last writes nothing.
+//! Stores at the end of a run how the service stands against git, so that renew can say between
+//! runs whether a commit is live.
+//!
+//! `run::finish::against_git` makes the comparison. This module adds at which commit each obstacle,
+//! a failure or a wait for a person, was first found. If `web` has failed at one commit, a later
+//! commit to the README is then not blamed for it. A run that finds the same as the last one writes
+//! nothing.
 
 use std::mem::discriminant;
 
@@ -9,7 +15,8 @@ use crate::reconcile::report::ServiceReport;
 use crate::state::ServiceLock;
 use crate::state::runs::compared::{Compared, Position};
 
-/// Stores what a run has `found`, or else the error that has ended it before. Returns true if that is news.
+/// Stores the comparison that a run has `found`, or else the error that ended the run before it
+/// could compare. Returns true if something new was stored.
 pub(crate) fn store(
     cx: &Context<'_>,
     lock: &ServiceLock,
@@ -27,7 +34,9 @@ pub(crate) fn store(
     Trace { before, is_untouched, tried: &report.tried, commit: &cx.target.id }
         .continue_in(&mut new);
     new.is_observed = cx.head.as_ref().is_some_and(|head| head.observes(&report.name));
-    // A reader has to know if an obstacle was seen at the newest commit.
+    // A new commit that leaves the service alone causes no write, unless the service is blocked. A
+    // commit to another stack may remove such an obstacle, so a reader has to know whether it was
+    // still seen at the newest commit.
     let tree = known.filter(|_| !new.is_blocked()).map(|known| &known.tree);
     new.tree.clone_from(tree.unwrap_or(&cx.target.tree));
     if known == Some(&new) {
@@ -37,7 +46,7 @@ pub(crate) fn store(
     new.store(&cx.state, lock).inspect_err(|problem| log::debug!("{problem}")).is_ok()
 }
 
-/// Tells what a commit has brought from what was there before it.
+/// Tells the obstacles that a commit has brought from those that were there before it.
 struct Trace<'a> {
     before: Compared,
     /// True if the commit leaves the files of the service as they were.
@@ -47,6 +56,8 @@ struct Trace<'a> {
 }
 
 impl Trace<'_> {
+    /// Enters into `new` the commit at which each obstacle was first found, and the last commit
+    /// that has changed containers.
     fn continue_in(&self, new: &mut Compared) {
         let origins = new.obstacles().filter_map(|(key, position)| {
             let origin = match self.was_there(key, position) {
@@ -60,7 +71,9 @@ impl Trace<'_> {
         new.changed_by.clone_from(if is_changed { self.commit } else { &self.before.changed_by });
     }
 
-    /// Another version may fail with the same words, so what was tried for new files is a new obstacle.
+    /// Returns true if the earlier comparison had this obstacle too. Another version may fail with
+    /// the same message, so an obstacle is new if the files have changed and the run has tried
+    /// them.
     fn was_there(&self, key: Option<&ServiceKey>, position: &Position) -> bool {
         let is_tried = key.is_some_and(|key| self.tried.iter().any(|it| it.belongs_to(key)));
         let mut earlier = self.before.obstacles().filter(|(own, _)| *own == key);
@@ -71,7 +84,8 @@ impl Trace<'_> {
     }
 }
 
-/// An error that has changed nothing, such as a silent engine, does not undo what is `known` of these files.
+/// Makes a comparison from the error of a run that ended early. An error that has changed nothing,
+/// such as a silent engine, does not replace what is `known` of the same files.
 fn of_early_end(
     cx: &Context<'_>,
     report: &ServiceReport,

@@ -1,4 +1,8 @@
-//! What a run has done, and the attempts that it leaves open until a check has passed.
+//! The facts of a run from which its record is built, and the attempts that this record keeps.
+//!
+//! An attempt is the entry that a run writes before it changes a container. It is dropped once the
+//! change is recorded as deployed. If the new `web` has failed and stays in place, or has no
+//! verdict yet, its attempt is carried over, so that the next run checks `web` again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,8 +67,9 @@ impl Deployment<'_> {
         }
     }
 
-    /// The attempt for containers of the release that were started again, and run without passing their check.
-    /// Without one the next run would find them running, and call the failure resolved.
+    /// Makes an attempt for containers of the release that were started again, and run without
+    /// passing their check. Without an attempt the next run would find them running, and call the
+    /// failure resolved.
     fn failed_start(&self, old: &Record, key: &ServiceKey) -> Option<Attempt> {
         let Verdict::Bad(problem) = self.verdicts.get(key)? else { return None };
         let is_replaced_next = self.desired.service(key)?.policy.recreate_on.unhealthy;

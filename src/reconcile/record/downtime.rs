@@ -1,5 +1,8 @@
-//! Notes when the containers of a change go down and come up. The engine's events cannot tell
-//! afterwards: it keeps few, and health checks push them out.
+//! Measures how long a change has kept a compose service down, for the history.
+//!
+//! The times are noted from the containers right before and after they change, and added up when
+//! the run ends. The engine's events cannot tell afterwards: it keeps few, and health checks push
+//! them out. Only a compose service with exactly one container gets a figure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +14,8 @@ use crate::reconcile::report::Outage;
 
 type Outages = BTreeMap<ServiceKey, Outage>;
 
-/// Looks at the old containers, right before `actions` change them. One that was failing already has
-/// been down for an unknown time, and so gets no figure.
+/// Inspects the old containers, right before `actions` change them. A container that was failing
+/// already has been down for an unknown time, and so gets no figure.
 pub fn before(
     clients: &Clients<'_>,
     observation: &Observation,
@@ -41,7 +44,7 @@ pub fn before(
     }
 }
 
-/// Looks at the containers after these actions, before a rollback can remove them.
+/// Inspects the containers after the change, before a rollback can remove them.
 pub fn after(
     clients: &Clients<'_>,
     observation: &Observation,
@@ -64,8 +67,10 @@ pub fn after(
     }
 }
 
-/// The milliseconds until the start of the container that a run leaves. `has_failed` says that a change
-/// has failed in between; any other container in between has served for some of the time.
+/// Returns the milliseconds from the beginning of the outage to the start of the container that the
+/// run leaves. If the change `has_failed`, that is the container of the rollback, and the time of
+/// the failed one counts as down. Any other container in between has served for some of the time,
+/// so there is no figure then.
 pub(super) fn total(
     clients: &Clients<'_>,
     containers: &[Container],

@@ -1,4 +1,9 @@
 //! Records where containers that somebody else has made came from, and what they mount.
+//!
+//! Suppose that `db` was started by hand in `/home/ann/shop` before renew took it over. Its
+//! `./data` then lies there, and a container that renew creates from its own working tree would
+//! mount another, empty folder. So the entry of `db` in the record notes that directory
+//! (`elsewhere`) and the real sources of the mounts, which a rollback has to know.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +17,9 @@ use crate::stacks::model::storage::mounts::clean;
 use crate::stacks::model::storage::opened;
 use crate::state::ServiceRecord;
 
-/// Records the place of a compose service's containers, if it is none of our `directories`.
-/// Without a known container the record stays as it is.
+/// Records the project directory of a compose service's containers and their bind mounts, if that
+/// directory is none of renew's own `directories`. Without a known container the record stays as it
+/// is.
 pub fn note(
     record: &mut ServiceRecord,
     key: &ServiceKey,
@@ -22,7 +28,7 @@ pub fn note(
 ) {
     let mut present = observation.facts_of(key).filter(|it| it.state != ContainerState::Absent);
     let Some(fact) = present.find(|fact| fact.definition == Definition::Known) else { return };
-    // The container of a change that has not passed says nothing about the release.
+    // The container of a change that is not verified yet says nothing about the release.
     if record.elsewhere.is_some()
         && observation.unproven.contains(key)
         && !record.containers.contains(&fact.id)
@@ -68,7 +74,8 @@ pub fn note_mounts(
             Some(MountSource::Volume(name)) => name != source,
             Some(_) | None => is_unlike && mount.writable && service["volumes_from"].is_null(),
         };
-        // While it is healed, the `declared` mounts are its own.
+        // While a compose service is healed from its release, `declared` has the mounts of that
+        // release and not git's. So a difference that is already `known` stays.
         let differs = is_other(recorded.get(&target))
             || is_unlike
                 && (is_other(declared.mounts.declared.get(&target)) || known.contains_key(&target));
@@ -80,8 +87,9 @@ pub fn note_mounts(
     }
 }
 
-/// Describes the new containers of a compose service whose old definition nobody knows. Only their mounts
-/// differ from git.
+/// Updates the description of how the containers differ from git, after a compose service whose
+/// original definition is unknown has got new containers. Those differ from git only in their
+/// mounts.
 pub fn note_healed(record: &mut ServiceRecord) {
     let mounts = Vec::from_iter(record.mounted_otherwise.keys().cloned()).join(", ");
     let is_from_git = !record.is_known() && !mounts.is_empty();

@@ -1,5 +1,9 @@
-//! Explains a change as caused by a commit or by an event outside git. Does no I/O.
-//! A commit is not the cause merely because it is the newest, and a cause that was not seen is not named.
+//! Explains for the history whether a commit or something outside git has caused a change. Does no
+//! I/O.
+//!
+//! If `web` is recreated because its tag has moved in the registry, the history must not blame
+//! whoever made the last commit. So a commit is not the cause merely because it is the newest, and
+//! a cause that was not seen is not named.
 
 use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
 use crate::reconcile::report::Baseline;
@@ -9,7 +13,8 @@ use crate::reconcile::report::Baseline;
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
     for action in tried.iter().filter(|action| action.gist != Gist::AfterSnapshot) {
-        // A revert leaves the files as the release has them, and still replaces what has failed.
+        // A revert makes the files equal to those of the release again, so `moved` is false. The
+        // revert is still the cause if the action replaces the container of the failed version.
         let failed = baseline.left_by_failure.get(&action.key());
         if failed.is_some()
             && failed == action.image.running.as_ref()

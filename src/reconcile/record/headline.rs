@@ -1,4 +1,7 @@
 //! Says in a few words what a run has done, for the title of a notice. Does no I/O.
+//!
+//! A run may take many actions, but a title has room for one. If a run gives `web` a new image and
+//! also starts a stopped `db`, the title tells of the update and its version.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,8 @@ use crate::state::history::{HistoryEntry, PastAction};
 /// The most versions or names that a title lists.
 const LISTED_MAX: usize = 2;
 
-/// The weightiest thing among the actions of an `entry`, which has left this `record`.
+/// Chooses the most important thing that the actions of an `entry` have done. `record` is the state
+/// that the run has left.
 pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record) -> Deed {
     let all = report.tried.iter().zip(&entry.actions);
     let names = |is_meant: &dyn Fn(&Action) -> bool| {
@@ -65,7 +69,8 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
     }
 }
 
-/// The compose services that are to have a container. A run without a `record` has found all in order.
+/// Returns the compose services that are to have a container. The caller passes no `record` if the
+/// run has found all in order, and the actions then tell.
 pub(super) fn deployed(report: &ServiceReport, record: Option<&Record>) -> BTreeSet<String> {
     let Some(record) = record else {
         let present = report.actions.iter().filter(|it| it.image.running.is_some());
@@ -88,7 +93,8 @@ fn is_healing(action: &Action) -> bool {
         || [Reason::Missing, Reason::Stopped, Reason::Dependent].contains(&action.reason)
 }
 
-/// A container that was removed for a copy of its data has no image to compare.
+/// Returns true if an action has given its compose service another image. A container that was
+/// removed for a snapshot or a restore has no image id to compare, so the references decide.
 fn has_new_image(action: &Action, PastAction { image, .. }: &PastAction) -> bool {
     let has_other_id = image.running.is_some() && image.now.is_some() && image.running != image.now;
     let is_named = image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
@@ -96,7 +102,8 @@ fn has_new_image(action: &Action, PastAction { image, .. }: &PastAction) -> bool
         && (has_other_id || image.running.is_none() && is_named && image.before != image.declared)
 }
 
-/// The new version, or that of each compose service if they differ. A tag that has only moved is none.
+/// Returns the new version, or that of each compose service if they differ. The name of a tag that
+/// has only moved does not count as a new version.
 fn versions_of(actions: &[&PastAction]) -> Option<String> {
     let version = |PastAction { image, .. }: &PastAction| {
         let [old, new] = [&image.before, &image.declared]
@@ -105,7 +112,8 @@ fn versions_of(actions: &[&PastAction]) -> Option<String> {
             .filter(|tag| old.1 != tag && !tag.is_empty() && new.0 != "sha256");
         let told =
             image.versions.as_ref().filter(|it| it.from != it.to).and_then(|it| it.to.clone());
-        // A tag such as `17` says less than the image, and one that is all of the version says it shorter.
+        // A full tag such as `17.2.1` is the shortest way to name the version. A tag such as `17`
+        // says less than the version that the image states, so that version comes first.
         tag.clone().filter(|it| it.matches('.').count() > 1).or(told).or(tag)
     };
     let known: Vec<(&str, String)> =

@@ -1,4 +1,10 @@
-//! Describes a finished run as one event, from which the history is kept. Decides nothing.
+//! Turns the report of a finished run into one event, from which the history, the status and the
+//! notices are kept. Decides nothing.
+//!
+//! Every run yields a status: its result, its error and what waits. Only a run that has tried an
+//! action, or whose build has failed, also yields a history entry. The entry says, for example,
+//! that `web` went from `shop:1` to `shop:2`, whose commit caused that, and how long `web` was
+//! down. Most runs find all in order, so git and the engine are asked for details only when needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,12 +73,13 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let change = has_worked.then(|| entry(cx, report, &status, result, began));
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
     let remarks = report.remarks.as_ref();
-    // Healing takes old answers, which say nothing about the registries.
+    // A pass that only heals reuses earlier answers of the registries, so it cannot tell whether
+    // they are reachable.
     let asked = remarks.filter(|_| !cx.clients.is_healing());
     let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
     let is_open = report.error.is_some() || !report.undecided.is_empty();
     let seen = (remarks.is_some() && is_open).then(|| sighting::poll(cx, report));
-    // An engine that hangs would cost one timeout for each image.
+    // If the engine has just failed to answer, asking for versions would cost a timeout per image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
     let lasting_warnings = report.warnings.iter().filter(|it| is_lasting(&it.cause));
     let (seen, runs_now) =
@@ -116,7 +123,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     publish::event(cx.clients, cx.config, Event::Run(&run));
 }
 
-/// Returns true if what fails is as git has long declared it, and no commit has a part in that.
+/// Returns true if the failing containers are as git has long declared them, so that the event must
+/// not blame a commit.
 fn fails_beside_git(cx: &Context<'_>, report: &ServiceReport) -> bool {
     if report.evidence.is_empty() || report.result != Some(Outcome::Failed) {
         return false;
@@ -126,7 +134,8 @@ fn fails_beside_git(cx: &Context<'_>, report: &ServiceReport) -> bool {
         && !positions.iter().any(|(_, it)| matches!(it, Position::Failed(_, Prospect::Retried)))
 }
 
-/// Wraps the output of a run that has done nothing. It is no part of the history.
+/// Wraps the output of failed containers in an entry, for a run that has tried no action. This
+/// entry is no part of the history.
 fn only_output(
     cx: &Context<'_>,
     report: &ServiceReport,
@@ -156,15 +165,17 @@ fn only_output(
     })
 }
 
-/// The warning about compose by hand, unless the run before had the same.
+/// Returns the warning that `docker compose up` by hand would start an undeployed version, unless
+/// the run before had the same warning.
 fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem> {
     let warning = StoredProblem::from(report.starts_by_hand()?);
     let before = History::read_status(&cx.state, &report.name).unwrap_or_default();
     (!before.warnings.contains(&warning)).then_some(warning)
 }
 
-/// The problem of the service. A rollback also names the images that it undid, since a tag can move
-/// to another bad image without a new commit.
+/// Returns the open problem of the service, which is announced when it begins and when it ends.
+/// After a rollback it also names the images that were undone, since a tag can move to another bad
+/// image without a new commit.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
     let mut problem = report.lasting()?;
     problem.compose_services = headline::troubled(report);
@@ -184,15 +195,17 @@ fn unchecked_images(remarks: &Remarks, now: DateTime<Utc>) -> Vec<UncheckedImage
     images.collect()
 }
 
-/// The commit that the events of a run are about. One that does not resolve is not the baseline,
-/// but it is the one that a notice has to blame.
+/// Returns the commit that the events of a run are about. That is the target, unless the service is
+/// held on an earlier release. The baseline of the report would not do: it stays on the old commit
+/// if the target does not resolve, and a notice has to blame the target then.
 fn target_commit<'a>(cx: &'a Context<'_>, report: &'a ServiceReport) -> &'a str {
     let is_held = report.baseline.commit != cx.target.id
         && cx.state.record(&report.name).is_ok_and(|record| record.hold.is_some());
     if is_held { &report.baseline.commit } else { &cx.target.id }
 }
 
-/// The current release, and the build times of its images. The engine is asked only for new ones.
+/// Returns the number of the current release, and the build times of its images. The engine is
+/// asked only about images whose time is not known yet.
 fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<Utc>>) {
     let record = cx.state.record(service).unwrap_or_default();
     let known = History::read_status(&cx.state, service).unwrap_or_default().built;
@@ -258,17 +271,20 @@ fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantin
     failed
 }
 
-/// The operator who pushed `commit`, if that is a working tree, which names nobody as its `author`.
+/// Returns the operator who sent `commit` with `renew push`, if the commit was made from a working
+/// tree and so has no person as its `author`.
 fn sender_of(cx: &Context<'_>, commit: &str, author: &str) -> Option<String> {
     let push = (author == WORKING_TREE_AUTHOR).then(|| pushed::load(&cx.state).ok()?)??;
     (push.commit == commit).then_some(push.operator)
 }
 
-/// The lasting status after a run. `Changed` becomes `Ok`, so the next settled run writes nothing.
+/// Returns the result that the status keeps after a run. `Changed` becomes `Ok`, so the next run
+/// that finds nothing to do has nothing to write.
 fn at_rest(result: Outcome) -> Outcome {
     if result == Outcome::Changed { Outcome::Ok } else { result }
 }
 
+/// Builds the history entry of a run that `began` at this time.
 fn entry(
     cx: &Context<'_>,
     report: &ServiceReport,
@@ -367,13 +383,14 @@ fn past_action(
     let (key, order) = (action.key(), report.orders.get(&action.key()));
     let has_failed =
         record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.with.is_none());
-    // An image that goes back by its id has no other name than that of its release.
+    // A rollback may name an image only by its id. The reference in the release is then the only
+    // name to show.
     let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
     let left = report.baseline.left_by_order.get(&key).filter(|_| is_named);
     let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
     let now = containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone());
     let tried = quarantined_image(record, action, began);
-    // The versions are those of the tag, which may have moved on without the container.
+    // `versions` describes the tag, which may have moved although the container kept its image.
     let has_stayed = tried.is_none() && now.is_some() && now == action.image.running;
     PastAction {
         project: action.project.clone(),

@@ -1,4 +1,9 @@
-//! Deletes the decrypted files that no target, no kept release and no container needs any more.
+//! Deletes decrypted secret files once nothing needs them any more.
+//!
+//! renew decrypts the files that sops has encrypted into its state directory, and containers mount
+//! these "opened" files. A replaced secret should not stay on disk for ever, but a rollback needs
+//! the files of its release. So after a run a file is deleted only if neither git's version, nor a
+//! kept release, nor another service, nor a container uses it.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,7 +15,8 @@ use crate::stacks::stack::Stacks;
 use crate::state::{Record, StateDir, releases};
 use crate::sys::disk::files::Files;
 
-/// Brings the files of a `record` up to date after a run. Returns true if that has changed it.
+/// Deletes the decrypted files that a service no longer needs, and updates their list in its
+/// `record`. Returns true if the list has changed, so that the record has to be stored again.
 pub fn tidy(
     cx: &Context<'_>,
     service: &str,

@@ -1,4 +1,8 @@
-//! Publishes the end of runs and passes to the event stream.
+//! Publishes events to the event stream, from which notices are sent.
+//!
+//! A pass is one fetch, followed by a run of each chosen service. `history` describes a run that
+//! has finished. This module also covers what no such run reports: the problems of the pass itself,
+//! such as an unreachable remote, and runs that failed before they had a plan.
 
 use crate::clients::Clients;
 use crate::config::Config;
@@ -33,9 +37,9 @@ pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
     }
 }
 
-/// Like [`pass`], for one that may have `missed` its poll of the remote. People hear of the second miss
-/// in a row. After a webhook they hear of the first, since no poll may follow for a long time. So they
-/// do if the state is read-only, where no miss can be counted.
+/// Like [`pass`], for a pass that may have `missed` its poll of the remote. People hear only of the
+/// second miss in a row. After a webhook they hear of the first, since no poll may follow for a
+/// long time. They also hear of the first if the state is read-only, where no miss can be counted.
 pub(crate) fn poll(
     clients: &Clients<'_>,
     config: &Config,
@@ -43,6 +47,8 @@ pub(crate) fn poll(
     missed: Option<&Problem>,
 ) {
     let tell = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
+    // `StillUnreachable` tells people of a miss that is already noted. Before `pass` that is the
+    // miss of an earlier poll, and after `pass` it is this one.
     tell();
     pass(clients, config, report);
     if clients.trigger == Trigger::Wanted.name()

@@ -1,4 +1,9 @@
-//! Asks the engine what a failed or undecided run has left, for the status. Changes nothing.
+//! Asks the engine what still runs after a failed or undecided run. Changes nothing.
+//!
+//! An error alone does not tell people whether users are affected. After a failed update of `web`,
+//! the old version may be serving again, or nothing may run at all. So the status and the notice
+//! get a sentence such as "The old version serves." or "shop is partly down", from a comparison of
+//! the containers with the current release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +48,8 @@ pub(super) fn poll(
         if let Some(new) = own.iter().find(is_new) {
             seen.release_runs = false;
             seen.images.push(image_of(new, &record));
-            // After a failure in an overlap, two versions may run side by side.
+            // If a change that starts the new container first has failed, two versions may run side
+            // by side.
             let is_other =
                 |it: &&&Container| it.state == State::Running && it.image_id != new.image_id;
             seen.images.extend(own.iter().find(is_other).map(|other| image_of(other, &record)));
@@ -59,7 +65,8 @@ pub(super) fn poll(
     containers.retain(|it| matters(&record, report, &it.key()));
     let mut health =
         health::of_service(cx.clients, &record, containers.iter(), Depth::Present)?.health;
-    // One that is idle on purpose is missed only if git wants it back, or if nothing else runs.
+    // A compose service that was stopped on purpose or has finished counts as down only if the plan
+    // is not content with it, or if nothing else runs.
     let is_missed = |key: &ServiceKey| {
         report.actions.iter().any(|it| it.belongs_to(key) && !it.is_quiet())
             || containers.iter().all(|it| it.state != State::Running)
@@ -82,7 +89,8 @@ pub(super) fn poll(
     Ok((seen, (serving, sentence)))
 }
 
-/// Users miss neither a one-shot nor a compose service that is new beside a release.
+/// Returns true if users would miss the compose service. They miss neither a completed one-shot nor
+/// a compose service that the current release does not have yet.
 fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
     match record.service(key) {
         Some(past) => !past.completed,
