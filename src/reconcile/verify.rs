@@ -1,4 +1,23 @@
-//! Verifies changed containers by inspecting them. Never relies on compose's exit code.
+//! Decides whether the containers that a run has changed work, by inspecting them again and again.
+//!
+//! Compose's exit code is never relied on: `docker compose up -d` succeeds for a `web` that crashes
+//! a second later. Nor does one crash prove that the new `web` is bad, since its `db` may still be
+//! starting. A rollback needs evidence, so a `Watch` follows the containers through two periods:
+//!
+//! - Verification lasts until each container is healthy, has run for a second if it has no health
+//!   check, or has exited with 0 if it is a one-shot. `verify.timeout` limits the wait.
+//! - The soak follows: the containers must stay well for `verify.soak`, to catch a late crash.
+//!
+//! Each poll (one inspection of a container) takes three steps. First `track` compares the
+//! inspection with the earlier ones and names a `Sign`, such as "has restarted". Then `neighbours`
+//! looks for an excuse, which is another container that is down or not ready. That takes many
+//! requests to the engine, so it comes second and is skipped for a container that is well. Last,
+//! `decide::verdict::judge` weighs sign, excuse and remaining time, and this file turns the ruling
+//! into a `Verdict` with a message for the user.
+//!
+//! A watch never sleeps. While a verdict is outstanding it returns a wait (`Err(Halt)`), so that
+//! the runs of other services can go ahead, and the caller calls it again. A watch also changes no
+//! container: `apply::restart::watching` starts the containers that `take_overdue` names.
 
 pub mod coverage;
 mod idleness;
@@ -42,7 +61,8 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub enum Verdict {
     /// Runs and passes its health check, if it has one; or is a one-shot that exited 0.
     Good,
-    /// Still starting when the time was over, or stopped in its soak. It counts as deployed.
+    /// Still starting when its time ran out, or stopped on purpose during its soak. Neither speaks
+    /// against the change, so it counts as deployed.
     Starting,
     /// Not good, and left as it is for this reason. The change stays open for the next run.
     Undecided(String),
@@ -52,18 +72,20 @@ pub enum Verdict {
 
 /// A watch of compose services over several inspections.
 pub struct Watch {
-    /// The subjects, each with its verdict unless that is still to come.
+    /// The watched compose services, each with its verdict unless that is still to come.
     subjects: Vec<(Subject, Option<Verdict>)>,
-    /// The monotonic time since which all subjects have a verdict.
+    /// The monotonic time from which the soak counts. It moves forward whenever a subject lacks a
+    /// verdict, so a crash begins the soak anew.
     quiet_since: Duration,
     inspector: Inspector,
 }
 
-/// The state kept between inspections.
+/// What a watch remembers of its containers from one poll to the next.
 #[derive(Default)]
 struct Inspector {
     tracks: BTreeMap<ContainerId, Track>,
-    /// The containers that are to be started at once.
+    /// The containers that wait for the engine to restart them, and that renew is to start ahead of
+    /// that delay, because the cause of their crashes may be gone.
     overdue: Vec<ContainerId>,
     /// True once a container with a health check was inspected.
     has_health_checks: bool,
@@ -79,12 +101,12 @@ impl Watch {
         }
     }
 
-    /// Adds subjects to a watch that verifies.
+    /// Adds more compose services to a watch that is still in its verification.
     pub fn extend(&mut self, subjects: impl IntoIterator<Item = Subject>) {
         self.subjects.extend(subjects.into_iter().map(|subject| (subject, None)));
     }
 
-    /// Waits until each subject has a verdict.
+    /// Polls the subjects that lack a verdict, and returns a wait as long as one still does.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or renew is asked to stop.
@@ -115,7 +137,9 @@ impl Watch {
         }
         let verified = if self.inspector.has_health_checks { Duration::ZERO } else { STEADY };
         let left = time.saturating_sub(verified + (now - self.quiet_since));
-        // The engine counts restarts, so none is missed between two inspections.
+        // The soak may poll rarely: the engine counts restarts, so none is missed between two
+        // inspections. A port that closes for a moment is not counted anywhere, so a container that
+        // has reopened a socket is polled often.
         if left.is_zero() || self.subjects.is_empty() {
             Ok(())
         } else {
@@ -129,12 +153,14 @@ impl Watch {
         }
     }
 
-    /// Lets only those health checks count that begin after this time.
+    /// Ignores the health checks that began before `time`. While an old container runs beside its
+    /// successor, the old one may answer the check of the new one.
     pub fn distrust_checks_before(&mut self, time: DateTime<Utc>) {
         self.subjects.iter_mut().for_each(|(subject, _)| subject.alone_since = Some(time));
     }
 
-    /// Takes the containers that have to be started at once, unless the engine has just done so.
+    /// Returns the containers that the caller has to start now, ahead of the engine's restart
+    /// delay. A container that the engine has restarted in the meantime is left out.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -158,7 +184,8 @@ impl Watch {
         })
     }
 
-    /// Shows how the subject without a verdict fares that has restarted most, and waits for the next poll.
+    /// Returns the wait until the next poll. Also shows the progress of one container that lacks a
+    /// verdict: the one that has restarted most often.
     fn await_verdict(&self, clients: &Clients<'_>) -> Halt {
         let mut open = Vec::new();
         for (subject, _) in self.subjects.iter().filter(|(_, verdict)| verdict.is_none()) {
@@ -177,7 +204,7 @@ impl Watch {
     }
 }
 
-/// A wait of `pause`, unless renew is asked to stop.
+/// Returns a wait of `pause`, or an interruption if renew is asked to stop.
 pub fn poll_again(clients: &Clients<'_>, pause: Duration) -> Halt {
     if clients.cancel.is_set() {
         return Problem::interrupted().into();
@@ -186,7 +213,8 @@ pub fn poll_again(clients: &Clients<'_>, pause: Duration) -> Halt {
 }
 
 impl Inspector {
-    /// The worst verdict on the containers of a subject; `None` while one is still to come.
+    /// Polls all containers of a subject. One bad container makes the subject bad. Otherwise the
+    /// result is `None` as long as a container lacks a verdict.
     fn check_service(
         &mut self,
         clients: &Clients<'_>,
@@ -224,6 +252,7 @@ impl Inspector {
         Ok(all)
     }
 
+    /// Judges one inspection of a container. Returns `None` if another poll is needed.
     fn check_container(
         &mut self,
         clients: &Clients<'_>,
@@ -237,17 +266,21 @@ impl Inspector {
         }
         let track = self.tracks.entry(seen.id.clone());
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
+        // This comes before the poll, which overwrites the start time that the track remembers.
         let began = track.start_of_judged_run(seen);
         let polled = clients.clock.now();
         let (sign, time) = track.poll(clients, subject, seen)?;
         let asked = clients.clock.monotonic();
         let is_due = track.inquiry.is_due(asked);
-        // The engine's first delays are too short to be worth a start by renew.
+        // A container that waits for its restart is not judged in two cases: the engine's first
+        // delays are too short to be worth a start by renew, and the neighbours are asked only when
+        // their next poll is due.
         let is_brief = time == Time::Left && seen.restart_count <= RESTARTS_MAX;
         if sign == Sign::BackingOff && (is_brief || !is_due) {
             return Ok(None);
         }
-        // Between its crashes the neighbours are watched too, so that their readiness is known at once.
+        // While a neighbour is down or not ready, the neighbours are polled between the crashes
+        // too, so that renew learns at once when they have come up.
         let awaits =
             is_due && track.inquiry.is_open() && !matches!(sign, Sign::Well | Sign::Stopped);
         let earlier = Some(&mut track.inquiry.recollection);
@@ -256,6 +289,8 @@ impl Inspector {
         let neighbours = neighbours.transpose()?;
         let times = (asked, clients.clock.now());
         let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..polled, times));
+        // `by` names the neighbour that gives the excuse. The match below only notes, for the
+        // progress display, what the container waits for.
         let (excuse, by) = found.unwrap_or_default();
         match sign {
             _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),
@@ -354,7 +389,7 @@ fn not_started(name: &str, seen: &Inspected) -> Verdict {
         ("", _) => {
             bad(Cause::NotStarted, format!("{name} was created but not started"), resolution)
         }
-        // The container itself exists, so "vanished" refers to another one that it needs.
+        // The container itself exists, so "vanished" refers to another container that it needs.
         (_, Some((cause, hint))) if cause != Cause::Vanished => {
             bad(cause, format!("{name} cannot be started: {error}"), hint)
         }

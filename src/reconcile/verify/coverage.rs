@@ -1,4 +1,8 @@
-//! Finds the compose services of which a verification can see little.
+//! Finds the weak spots of verification, so that `renew doctor` and the report of a run can warn.
+//!
+//! If `web` has no health check and no port on which it must listen (`verify.ports`), renew sees
+//! only that its process stays up, and a broken version can pass. The same goes for a health check
+//! that has never passed, which renew ignores ("waives").
 
 use std::collections::BTreeMap;
 
@@ -18,9 +22,10 @@ use crate::state::containers::health_baseline::Checks;
 pub enum Gap {
     /// `verify.ports` cannot see its processes.
     Unseen,
-    /// It may or may not hold a named port of a network that it shares.
+    /// It shares a network namespace, and renew cannot tell if a port that its compose file names
+    /// is its own or another container's.
     UnknownHolder,
-    /// It has no health check, and owes no port.
+    /// It has no health check, and no port on which a new version would have to listen.
     Unchecked,
     /// It has no health check, and `verify.ports` is off.
     PortsOff,
@@ -79,7 +84,8 @@ pub fn broken_checks(
     Ok(warnings.into_values().collect())
 }
 
-/// Says that the health check of a container has never passed, if it is waived for that.
+/// Returns a sentence that names the health check of a container, if renew ignores that check
+/// because it has never passed.
 pub fn waived_check(
     clients: &Clients<'_>,
     checks: &Checks,

@@ -1,7 +1,11 @@
-//! Measures a neighbour until it has been idle for a while. Changes nothing.
+//! Measures a neighbour of a failing container until it has been idle for a while. Changes nothing.
 //!
-//! A worker that migrates a database mostly waits, and the database works. So a neighbour is measured
-//! together with the containers that may work for it.
+//! If a new `web` crashes beside a new `worker` without a health check or a port, the worker may
+//! still be migrating the database, which would excuse the crashes. Five idle seconds are taken as
+//! proof that it is done. A worker that migrates mostly waits, while the database works. So a
+//! neighbour is measured together with the containers that may work for it.
+//!
+//! Each poll calls `read`, then `shown_by` for each neighbour in question, and then `measure_on`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -26,7 +30,8 @@ const WINDOW: Duration = Duration::from_secs(5);
 /// The measurements that go on from one poll of the neighbours to the next.
 #[derive(Default)]
 pub(super) struct Idleness {
-    /// Each meter covers at most one window. Its container has not been at work since that time.
+    /// For each measured container, a meter that is restarted after each `WINDOW`, and the time
+    /// since which the container has not been at work.
     meters: BTreeMap<ContainerId, (Meter, DateTime<Utc>)>,
     /// The containers that the present poll has asked about.
     wanted: BTreeSet<ContainerId>,
@@ -60,8 +65,8 @@ impl Idleness {
         Ok(())
     }
 
-    /// The time by which all of a `group` had been idle for long enough, if that has come. Otherwise they are
-    /// measured on.
+    /// The time by which every container of a `group` had been idle for a whole `WINDOW`. Returns
+    /// `None` if that time has not come, and then keeps the group under measurement.
     pub fn shown_by(&mut self, group: BTreeSet<ContainerId>) -> Option<DateTime<Utc>> {
         let ends = group.iter().map(|id| Some(self.meters.get(id)?.1 + WINDOW));
         let end = ends.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max());
@@ -72,7 +77,8 @@ impl Idleness {
         shown
     }
 
-    /// Ends a poll. Starts the meters that it has missed, and drops those that it has not needed.
+    /// Ends a poll. Starts a meter for each container that the poll has newly asked about, and
+    /// drops the meters that it no longer needs.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -88,9 +94,10 @@ impl Idleness {
     }
 }
 
-/// Finds a `neighbour` among `all` containers, with those that may work for it: the ones with data in its
-/// stack, and those that it has connected to, at any distance. The `failing` compose service is left out.
-/// Returns `None` if a connection leads elsewhere, or cannot be seen.
+/// Returns the `neighbour` together with the containers that may work for it: those with data in
+/// its stack, and those that it has connected to, directly or through others. The `failing` compose
+/// service is left out. Returns `None` if connections cannot be seen, or an open one leads to
+/// anything but a container, where renew could not measure the work.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -1,4 +1,9 @@
-//! Follows the excuses of one container over the polls of a watch.
+//! Remembers, over the polls of a watch, whether the neighbours of one container were ready.
+//!
+//! A neighbour that is down or not ready excuses a crash. But if `web` crashes because of a
+//! migration job, that job may have ended by the time renew sees the crash, and only this memory
+//! still knows of it. The memory also spaces out the polls of the neighbours, which take many
+//! requests.
 
 use std::time::Duration;
 
@@ -14,11 +19,12 @@ const INTERVAL: Duration = Duration::from_millis(700);
 #[derive(Default)]
 pub(super) struct Inquiry {
     pub recollection: Recollection,
-    /// The monotonic time from which the next one is due.
+    /// The monotonic time from which the next poll is due.
     next: Duration,
-    /// True if a neighbour was down or not ready at the last one.
+    /// True if a neighbour was down or not ready at the last poll.
     is_open: bool,
-    /// The first poll at which none was any more.
+    /// The time of the last poll that followed one with such a neighbour. Up to then a neighbour
+    /// may have been unready.
     closed_at: Option<DateTime<Utc>>,
 }
 
@@ -31,7 +37,8 @@ impl Inquiry {
         self.is_open
     }
 
-    /// Notes a poll, with the excuse that a start would have at that time.
+    /// Notes a poll. `present` is the excuse that the container would have if it started and failed
+    /// at this moment.
     pub fn note(&mut self, (monotonic, now): (Duration, DateTime<Utc>), present: Option<Excuse>) {
         self.next = monotonic + INTERVAL;
         if std::mem::replace(&mut self.is_open, present.is_some()) {
@@ -39,8 +46,8 @@ impl Inquiry {
         }
     }
 
-    /// The excuse of a run that `began` while a neighbour may have been unready. A job that has ended since
-    /// no longer shows that.
+    /// The weak excuse of a container that `began` to run while a neighbour may have been unready.
+    /// A job that has ended since no longer gives an excuse of its own.
     pub fn lingering(&self, began: DateTime<Utc>) -> Option<Excuse> {
         (Some(began) < self.closed_at).then_some(Excuse::Doubtful)
     }

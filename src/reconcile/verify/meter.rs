@@ -1,4 +1,11 @@
-//! Measures if containers are at work. Changes nothing.
+//! Measures whether a container is at work, by its processor time and disk traffic. Changes
+//! nothing.
+//!
+//! A container that is not healthy yet may be in the middle of a migration, which a rollback could
+//! ruin. So renew measures it before a rollback, and also measures the neighbours of a failing
+//! container to learn if they have finished starting. The counters come from the engine's
+//! statistics and, where renew can see the processes, from `/proc`. Health checks do not count as
+//! work.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +20,8 @@ use crate::problem::Problem;
 use crate::sys::process::processes::{ProcessUsage, Usage, tree_usage};
 use crate::sys::threads::overlap::side_by_side;
 
-/// The most processor time that one health check is thought to take. A longer one waits.
+/// The most processor time that one health check is thought to take. A check that lasts longer is
+/// assumed to spend the rest waiting.
 const PROBE_MAX: Duration = Duration::from_secs(1);
 
 /// A measurement of one container.
@@ -53,7 +61,8 @@ impl Meter {
         self.first.at
     }
 
-    /// Notes the latest health checks, of which the engine keeps five.
+    /// Notes the latest health checks. The engine keeps only five, so a long measurement has to
+    /// call this in between.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -78,11 +87,13 @@ impl Meter {
         Ok(last.map_or(Work::Idle, |(_, last)| self.work_until(&last, Duration::ZERO)))
     }
 
-    /// The work up to a `last` reading, spread over at `least` this time.
+    /// Classifies the work between the first and the `last` reading. The work is averaged over the
+    /// time between them, or over `least` if that is longer.
     pub(super) fn work_until(&mut self, last: &Reading, least: Duration) -> Work {
         self.note(&last.probes);
         let window = (last.at - self.first.at).to_std().unwrap_or_default().max(least);
-        // One more may be under way.
+        // The time spent in health checks. The longest counts twice, since one more may be under
+        // way.
         let probes = self.probes.values().chain(self.probes.values().max()).sum();
         let of_engine = last.of_engine.zip(self.first.of_engine);
         let of_engine = of_engine.map(|(last, first)| last.less(first)).unwrap_or_default();
@@ -95,6 +106,8 @@ impl Meter {
             let lasting = before.keys().filter(|pid| after.contains_key(*pid));
             sum(lasting.map(|pid| tree[pid].own))
         });
+        // "Lasting" processes are those that both readings have. The container's own processes are
+        // judged first. The engine's figures are the fallback, and include the health checks.
         let of_all = all_after.less(all_before);
         let of_lasting = lasting_after.less(lasting_before);
         if is_at_work(of_lasting, window, Duration::ZERO) {

@@ -1,5 +1,25 @@
-//! Looks for an outside cause of a failure: a container that the failing one may depend on is down
-//! or has just started. Changes nothing.
+//! Looks for an outside cause of a failure: another container that is down or not ready yet.
+//!
+//! Suppose that a new `web` crashes while `db` is still loading its data, or while a backup script
+//! has stopped `db`. The old `web` would crash too, so a rollback would discard a good version.
+//! Such a `db` gives `web` an *excuse*. Many stacks omit `depends_on`, so every container in the
+//! stack or on a network of the failing container counts as its *neighbour*.
+//!
+//! This file collects the facts about the neighbours, and `decide::verdict::excuse` weighs them. It
+//! is used when a changed container misbehaves, both in the run that made the change and in the
+//! probation that later runs check. It changes nothing. The steps are:
+//!
+//! - List the containers of the host once, and keep the neighbours.
+//! - Drop those that have been up for too long to explain anything. The list alone shows that,
+//!   which saves inspecting a crowded network while the site is down.
+//! - Inspect the rest. A neighbour that keeps restarting excuses nothing, since waiting cannot
+//!   help.
+//! - For a running neighbour that may still be starting, look for proof that it is ready: a passed
+//!   health check, an open port, or five idle seconds. Which proof is enough depends on whether the
+//!   failing container needs that neighbour, so the relation is settled first.
+//!
+//! A *stranger* is a neighbour with no visible connection to the failing container: neither depends
+//! on the other, and the failing one does not call it (see `standing`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -31,25 +51,29 @@ use crate::state::StateDir;
 use crate::state::containers::health_baseline::Checks;
 use crate::sys::net::ports::inside::listens;
 
-/// The place of a changed compose service among the others, and the times of its change.
+/// What is needed to judge the neighbours of one changed compose service: its relations to the
+/// other compose services, and the times of its change.
 #[derive(Debug, Clone)]
 pub struct Setting {
     /// The compose service.
     pub key: ServiceKey,
-    /// Its relations; any that is not listed is [`Relation::Other`].
+    /// Its relation to each other compose service. One that is not listed is [`Relation::Other`].
     pub relations: BTreeMap<ServiceKey, Relation>,
-    /// The compose services that may still be starting, although a version came up beside them.
+    /// The neighbours that count as possibly still starting, even if a version of this compose
+    /// service has come up beside them. Probation lists here what changed with it and is needed by
+    /// it, since an application may exit late because its database was slow.
     pub unproven: BTreeSet<ServiceKey>,
     /// The times of its change.
     pub times: ChangeTimes,
-    /// The health checks of its service.
+    /// What renew knows of the health checks of the service, including those that it ignores.
     pub checks: Checks,
-    /// The records of all services, which know the ports of their compose services.
+    /// The state directory. The records in it know on which ports the neighbours have listened.
     state: StateDir,
 }
 
 impl Setting {
-    /// Finds the relations of `key` among the `dependencies`, at any distance.
+    /// Finds what `key` depends on and what depends on it, directly or not. The rest of the
+    /// `changed` compose services are noted as part of the same change.
     pub fn new<'k>(
         key: &ServiceKey,
         dependencies: &Graph,
@@ -95,7 +119,8 @@ impl Neighbours {
         Neighbours::recalling(clients, failing, setting, None)
     }
 
-    /// The same for a watch, which has the evidence of `earlier` looks.
+    /// Like `of`, but a watch can pass what its `earlier` polls have found. Only then can a
+    /// neighbour be measured over time and found idle.
     pub(super) fn recalling(
         clients: &Clients<'_>,
         failing: &Inspected,
@@ -109,6 +134,8 @@ impl Neighbours {
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
         let all = engine.lasting_containers()?;
         let listed = clients.clock.now();
+        // A neighbour that got a signal since the change may be shutting down, however long it has
+        // been up. An orphan that renew has stopped is not coming back, so it excuses nothing.
         let mut suspects = around(&all, failing, &setting.key);
         suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
         suspects.retain(|it| !is_stopped_orphan(&setting.state, it));
@@ -126,7 +153,8 @@ impl Neighbours {
         Ok(Neighbours { list, times: setting.times })
     }
 
-    /// Adds a compose service that the failing one needs, and whose containers were removed.
+    /// Adds a compose service that the failing container needs, and whose containers were removed.
+    /// It counts as a dependency that somebody has just stopped.
     pub fn add_missing(&mut self, name: &str, now: DateTime<Utc>) {
         let (relation, state) = (Relation::Dependency, NeighbourState::Stopped(now));
         self.list.push((
@@ -143,7 +171,8 @@ impl Neighbours {
         found.map(|(name, _)| name.as_str())
     }
 
-    /// The best excuse for a `run` that ended in a failure, with the name of the neighbour that gives it.
+    /// The strongest excuse for a failure, with the name of the neighbour that gives it. `run` is
+    /// the time from the start of the failing container to its failure.
     pub fn excuse(&self, run: Range<DateTime<Utc>>) -> Option<(Excuse, &str)> {
         let all = self.list.iter();
         all.filter_map(|(name, one)| Some((excuse(one, &self.times, &run)?, name.as_str()))).max()
@@ -161,7 +190,8 @@ struct Poll<'a> {
 }
 
 impl Poll<'_> {
-    /// Inspects a container that was last `signalled` at that time; `None` if it tells nothing.
+    /// Inspects one neighbour. `signalled` is the time of the last signal that it got since the
+    /// change. Returns `None` for a container that can explain nothing, as when it is gone.
     fn at(
         &self,
         container: &Container,
@@ -170,7 +200,7 @@ impl Poll<'_> {
     ) -> Result<Option<Neighbour>, Problem> {
         let Poll { clients, setting, .. } = *self;
         let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
-        // renew keeps it down for the sake of a snapshot, so waiting is of no use.
+        // renew itself keeps this neighbour down for a snapshot, so waiting for it is of no use.
         if seen.state == State::Exited && self.was_own_stop(container) {
             return Ok(None);
         }
@@ -180,6 +210,9 @@ impl Poll<'_> {
         let mut relation = setting.relation(&container.key());
         let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
             && !self.caller.calls(container, &seen);
+        // Two kinds of neighbour always look as if they had just started, and would excuse every
+        // crash: a worker that exits by design, and a container that crashes from the same change.
+        // A worker that is no stranger counts as such only from its second restart.
         let keeps_restarting = is_recycled(&seen, &log) && (is_stranger || log.restarts > 1)
             || is_stranger && shares_fault(&log, relation);
         let mut readiness = Readiness::Unknown;
@@ -188,12 +221,16 @@ impl Poll<'_> {
                 state = NeighbourState::Looping;
             }
             NeighbourState::Running { since, begun, sick_since } => {
+                // Treating the neighbour as just started keeps `proves` below from taking it as
+                // ready.
                 if setting.unproven.contains(&container.key()) {
                     *begun = self.now;
                 }
                 if is_stranger && container.project != setting.key.project && sick_since.is_none() {
                     relation = Relation::Bystander;
                 }
+                // Readiness is looked up only where it matters. A dependent never excuses, and a
+                // neighbour beside which the old version came up is known to be ready.
                 if relation != Relation::Dependent && !setting.times.proves(*begun) {
                     let standing = if is_stranger { Standing::Stranger } else { Standing::Needed };
                     readiness = self.readiness((container, &seen), standing, *since, earlier)?;
@@ -205,7 +242,8 @@ impl Poll<'_> {
         Ok(Some(Neighbour { relation, state, holds_data, readiness }))
     }
 
-    /// The evidence that a container which runs `since` that time has come up. Only a watch can measure it.
+    /// The evidence that a neighbour has come up after its start at `since`. Idleness takes several
+    /// polls to measure, so it can be the evidence only in a watch, which passes `earlier`.
     fn readiness(
         &self,
         (container, seen): (&Container, &Inspected),
@@ -224,13 +262,16 @@ impl Poll<'_> {
         });
         let Some(earlier) = earlier else { return Ok(proof.at_once(self.now)) };
         let group = || match origin {
-            // The same version has nothing to migrate.
+            // renew has only stopped and started this neighbour. The same version has nothing to
+            // migrate, so no database is measured with it.
             Origin::Resumed => Ok(Some([container.id.clone()].into())),
             Origin::Job | Origin::Other => working_for(clients, container, self.all, &setting.key),
         };
         earlier.readiness((container.id.clone(), since), proof, self.now, group)
     }
 
+    /// Says why a neighbour has started. It is taken for a job, such as a migration, if it is part
+    /// of the same change, is not restarted after a success, and is not known to have run before.
     fn origin(&self, container: &Container, seen: &Inspected) -> Origin {
         let may_end =
             matches!(seen.restart_policy, RestartPolicy::No | RestartPolicy::OnFailure(_));
@@ -249,8 +290,9 @@ impl Poll<'_> {
     }
 }
 
-/// Selects the containers of other compose services in the project of `key`, and all others on a
-/// network of its container.
+/// Selects the neighbours of a `container` of the compose service `key`: the containers of other
+/// compose services that are in its project or on one of its networks. With `network_mode:
+/// container:…`, the networks of that parent count too.
 pub fn around(all: &[Container], container: &Inspected, key: &ServiceKey) -> Vec<Container> {
     let parent = container.network_mode.strip_prefix("container:");
     let parent =
@@ -265,8 +307,9 @@ pub fn around(all: &[Container], container: &Inspected, key: &ServiceKey) -> Vec
     others.cloned().collect()
 }
 
-/// Returns true if the list from that time shows that a neighbour has run for too long to excuse anything. On a
-/// crowded network the inspections of all would take seconds, while the site is down.
+/// Returns true if a neighbour has run for too long to excuse anything, going only by its status
+/// text ("Up 3 hours") in the list that was made at `listed`. On a crowded network, inspecting
+/// every neighbour would take seconds, while the site is down.
 fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -> bool {
     let ChangeTimes { changed, timeout, .. } = setting.times;
     let started_by = listed - least_uptime(&neighbour.status);
@@ -277,17 +320,20 @@ fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -
         && (is_proven || changed - started_by > timeout)
 }
 
-/// Returns true for a worker that exits by design. It has always just started, and nobody can call it.
+/// Returns true for a worker that exits by design and is restarted: its last exit was clean, and it
+/// does not listen. Such a worker has always just started, and nobody can call it.
 fn is_recycled(seen: &Inspected, log: &ExitLog) -> bool {
     log.last_ending().is_clean() && !listens(seen.id.as_str(), seen.pid)
 }
 
-/// Returns true if a neighbour keeps restarting since the same change. Two such would excuse each other.
+/// Returns true if a neighbour is part of the same change and keeps restarting too. Two such
+/// containers would otherwise excuse each other.
 fn shares_fault(log: &ExitLog, relation: Relation) -> bool {
     relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
 }
 
-/// The state of a neighbour that was last `signalled` at that time; `None` if it tells nothing.
+/// The state of a neighbour whose last signal since the change came at `signalled`. Returns `None`
+/// if it has never started, or its state is unknown.
 fn state_of(
     clients: &Clients<'_>,
     inspected: &Inspected,
@@ -309,9 +355,11 @@ fn state_of(
         State::Restarting => NeighbourState::Crashed(ended),
         State::Running | State::Removing => {
             // A database closes its port when it gets the signal to stop, and runs on for a while.
+            // So a signal counts like a start, after which the neighbour has to prove ready again.
             let since = started.max(signalled.unwrap_or(started));
             let is_first_start = finished_at.is_none() && signalled.is_none();
             let begun = created.filter(|_| is_first_start).unwrap_or(since);
+            // The failed checks in a row, times their interval, tell how long it has been sick.
             let check = inspected.healthcheck.as_ref().filter(|_| inspected.is_unhealthy());
             let sick_for =
                 check.map(|check| check.interval.saturating_mul(inspected.failed_probes));

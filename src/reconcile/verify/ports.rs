@@ -1,4 +1,9 @@
 //! `verify.ports`: a container must listen where the last good release did. Makes no connection.
+//!
+//! Without a health check, a `web` that hangs before it opens port 8080 looks as good as one that
+//! serves. So during verification a container *owes* (must listen on) each port on which the last
+//! good release listened and which its own compose file still names. The sockets are read from
+//! `/proc`, and a container that renew cannot see there does not fail.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +22,9 @@ use crate::sys::net::ports::inside::{Socket, listening, sockets};
 /// The ports that the containers of a compose service owe.
 #[derive(Debug, Clone, Default)]
 pub struct OwedPorts {
-    /// Those on which the last good release listened, if anybody has seen that.
+    /// The ports on which the last good release listened, if renew has seen them.
     pub before: Option<Listened>,
-    /// Those that the compose file of the checked version names.
+    /// The ports that the compose file of the checked version names.
     pub routes: Routes,
     pub version: Version,
 }
@@ -27,31 +32,33 @@ pub struct OwedPorts {
 /// The checked version, compared with the last good release.
 #[derive(Debug, Clone, Default)]
 pub enum Version {
-    /// That release itself. One port of its own is enough, since a setting in its data may have turned
-    /// another off, and its dependents must not stay down for that.
+    /// The last good release itself. One open port of its own is enough, since a setting in its
+    /// data may have turned another off, and its dependents must not stay down for that.
     #[default]
     Same,
     /// An earlier release, which listened only on these ports.
     Earlier(InnerPorts),
-    /// A new one, whose image has dropped these ports from its `EXPOSE`.
+    /// A new version, whose image has dropped these ports from its `EXPOSE`.
     New { retired: InnerPorts },
 }
 
 impl OwedPorts {
-    /// Returns true if a container is seen to listen on one of them.
+    /// Returns true if a container is seen to listen on one of the ports that it owes.
     pub fn has_any(&self, container: &Inspected) -> bool {
         let open = listening(container.id.as_str(), container.pid);
         open.is_some_and(|open| !open.is_disjoint(&self.of(container)))
     }
 
-    /// The inodes of the sockets with which a container listens on them.
+    /// The inodes of the sockets with which a container listens on the ports that it owes.
     pub fn sockets(&self, container: &Inspected) -> BTreeSet<u64> {
         let owed = self.of(container);
         let open = owed.first().and_then(|_| sockets(container.id.as_str(), container.pid));
         open.iter().flatten().filter(|it| owed.contains(&it.port())).map(Socket::inode).collect()
     }
 
-    /// The first port on which a container is seen not to listen, without an excuse.
+    /// The first owed port on which a container is seen not to listen. The exceptions that
+    /// `Version` describes are left out, and so is a shared port that a failed sibling may have
+    /// held.
     pub fn first_missing(
         &self,
         clients: &Clients<'_>,
@@ -82,7 +89,8 @@ impl OwedPorts {
     }
 }
 
-/// Returns true if a container that may have held a shared port has failed, or is not in the network.
+/// Returns true if a sibling (another container in the same network namespace) that may have held a
+/// shared port is missing, unhealthy or in a crash loop.
 fn lacks_a_sibling(
     clients: &Clients<'_>,
     before: &Listened,

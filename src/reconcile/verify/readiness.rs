@@ -1,4 +1,8 @@
-//! Finds the evidence that a neighbour has come up since its last start. Changes nothing.
+//! Finds the evidence that a neighbour of a failing container has come up. Changes nothing.
+//!
+//! While `db` is still starting, it excuses the crashes of a new `web`, so renew has to know when
+//! that ends. This file reads the neighbour's health check and ports, from which
+//! `decide::verdict::readiness` chooses a proof, and remembers when a watch first saw that proof.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +20,7 @@ use crate::sys::net::ports::inside::tcp_ports;
 /// A container with the time of its start.
 pub(super) type Start = (ContainerId, DateTime<Utc>);
 
-/// The health check of a container which runs `since` that time.
+/// What the health check of a container has shown since its start at `since`.
 pub(super) fn check(seen: &Inspected, since: DateTime<Utc>) -> Check {
     let passed = seen.passes.iter().find(|at| **at > since).filter(|_| seen.is_healthy());
     match passed {
@@ -53,8 +57,8 @@ pub(super) fn ports(
     })
 }
 
-/// The evidence of the earlier polls of a watch. The engine remembers only five health checks, and nobody
-/// the time at which a port was opened.
+/// The evidence from the earlier polls of a watch. It has to be kept here, because the engine
+/// remembers only five health checks, and nothing records when a port was opened.
 #[derive(Default)]
 pub(super) struct Recollection {
     first: BTreeMap<Start, Readiness>,
@@ -64,8 +68,9 @@ pub(super) struct Recollection {
 }
 
 impl Recollection {
-    /// The first evidence since a start, given the present `proof`. If that is idleness, `group` finds
-    /// the containers to measure, unless it cannot see them all.
+    /// The earliest evidence that a neighbour has come up since its `start`, given the `proof` of
+    /// the present poll. If that proof is idleness, `group` finds the containers to measure, or
+    /// returns `None` if it cannot see them all.
     ///
     /// # Errors
     /// As `group`.
@@ -80,6 +85,7 @@ impl Recollection {
         let present = match (proof, self.first.get(&start)) {
             (Proof::Missing, _) => return Ok(Readiness::Unknown),
             (_, Some(first)) => return Ok(*first),
+            // A port that is open at the first poll has most likely been open all along.
             (Proof::Port, None) if is_first_poll => Readiness::Probable(now),
             (Proof::Port | Proof::Health(_), None) => proof.at_once(now),
             (Proof::Idleness, None) => match group()?.and_then(|it| self.idleness.shown_by(it)) {

@@ -1,4 +1,8 @@
-//! Finds out if a failing container needs a neighbour that it does not depend on. Changes nothing.
+//! Finds out if a failing container needs a neighbour that `depends_on` does not name.
+//!
+//! If `web` has `DB_HOST=db` in its environment, it needs `db` all the same. That matters when
+//! `web` crashes after a change: a needed neighbour excuses the crashes until it is healthy, while
+//! any other may count as ready once it listens or is idle. Changes nothing.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -13,13 +17,15 @@ use crate::stacks::model::storage::data::{mounted, written_by};
 use crate::state::StateDir;
 use crate::state::containers::health_baseline::Endpoints;
 
-/// One poll from a failing container at the others.
+/// A failing container as a possible client of its neighbours. It lives for one poll, and reads
+/// records and mounted files at most once.
 pub(super) struct Caller<'a> {
     failing: &'a Inspected,
     state: &'a StateDir,
-    /// The endpoints that the records of all services have.
+    /// The ports and Unix sockets of all compose services, as the records of all services have
+    /// them.
     known: OnceCell<BTreeMap<ServiceKey, Endpoints>>,
-    /// The text of its mounted files.
+    /// The text of the files that the failing container mounts.
     settings: OnceCell<String>,
 }
 
@@ -42,12 +48,14 @@ impl<'a> Caller<'a> {
         self.known.get_or_init(read).get(&other.key())
     }
 
-    /// Returns true if the failing container names an `other`, is in its network namespace, or can reach a
-    /// socket of it.
+    /// Returns true if the failing container names the `other` as a host, is in its network
+    /// namespace, or can reach one of its Unix sockets. `seen` is the inspection of the `other`.
     pub fn calls(&self, other: &Container, seen: &Inspected) -> bool {
-        // Many stacks on one network have an `app`, and each means its own.
+        // Many stacks on one network have an `app`, and each means its own. So the names that the
+        // failing container has itself do not count.
         let hosts = HostNames::of(seen).without(&HostNames::of(self.failing));
-        // The name of a worker is a common word, and files are long.
+        // Mounted files are searched only for the name of a possible database. The name of a worker
+        // is a common word, which a long file may contain by chance.
         let never_listened = || self.known(other).is_some_and(|it| it.ports.is_empty());
         let may_be_database = || !written_by(other).is_empty() && !never_listened();
         hosts.are_in_container(self.failing)

@@ -1,4 +1,9 @@
-//! The compose services that a watch looks at, and their state before the change. Changes nothing.
+//! The input of a verification: the compose services to watch, and how they fared before the
+//! change.
+//!
+//! A new version fails only if it does worse than the old one. If the old `worker` already
+//! restarted every hour, the new one may do so too. The old containers are gone after the change,
+//! so `InitialState` inspects them right before it. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,13 +27,13 @@ use crate::state::containers::health_baseline::{Checks, Endpoints};
 
 /// A compose service to verify.
 pub struct Subject {
-    /// The compose service, among the others.
+    /// The compose service, with its relations to the others and the times of its change.
     pub setting: Setting,
-    /// Distinguishes a one-shot from a service that must keep running.
+    /// Distinguishes a one-shot from a compose service that must keep running.
     pub lifetime: Lifetime,
     /// True if it is declared with zero replicas.
     pub is_none: bool,
-    /// True if other services wait for it to complete.
+    /// True if other compose services wait for it to complete.
     pub must_end: bool,
     /// The reason for watching it.
     pub origin: Watched,
@@ -60,11 +65,11 @@ pub enum Watched {
 /// The state of a service right before a change.
 #[derive(Debug, Clone, Default)]
 pub struct InitialState {
-    /// The time.
+    /// The time of this observation.
     at: DateTime<Utc>,
     /// The compose services that are about to change.
     changing: BTreeSet<ServiceKey>,
-    /// Those of them that run without crashing, whatever their health.
+    /// Those of `changing` that run without crashing, whatever their health.
     steady: BTreeSet<ServiceKey>,
     /// The compose services that ran well before their change, with the start of their containers.
     well_since: BTreeMap<ServiceKey, DateTime<Utc>>,
@@ -72,13 +77,13 @@ pub struct InitialState {
     earlier: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The dependencies between the compose services.
     pub dependencies: Graph,
-    /// The ports that the new containers owe.
+    /// The ports on which the new containers must listen.
     pub ports: BTreeMap<ServiceKey, OwedPorts>,
-    /// The health checks, with those that they do not owe.
+    /// What renew knows of the health checks, including those that new containers need not pass.
     pub checks: Checks,
     /// The compose services that worked although they restarted often.
     pub habits: BTreeMap<ServiceKey, Habit>,
-    /// The endpoints of the steady ones.
+    /// The ports and Unix sockets of the `steady` compose services.
     pub(crate) endpoints: BTreeMap<ServiceKey, Endpoints>,
 }
 
@@ -155,12 +160,12 @@ impl InitialState {
         (self.earlier.get(key).copied().unwrap_or(self.at), self.well_since.get(key).copied())
     }
 
-    /// The ports that the new containers of a compose service owe.
+    /// The ports on which the new containers of a compose service must listen.
     pub fn ports_of(&self, key: &ServiceKey) -> OwedPorts {
         self.ports.get(key).cloned().unwrap_or_default()
     }
 
-    /// The setting of a compose service.
+    /// The relations and times by which the neighbours of a compose service are judged.
     pub fn setting(&self, key: &ServiceKey, timeout: Duration, state: &StateDir) -> Setting {
         let timeout = TimeDelta::from_std(timeout).unwrap_or(TimeDelta::MAX);
         let (changed, well_since) = self.times(key);

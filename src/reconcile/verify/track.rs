@@ -1,4 +1,24 @@
-//! Follows one container over the polls of a watch, and turns each into a sign. Changes nothing.
+//! Follows one container over the polls of a watch, and sums up each poll as a `Sign`.
+//!
+//! A single inspection misleads. If `web` crashes every three seconds and docker restarts it, most
+//! inspections say "running". Only a comparison with the previous poll shows that the restart count
+//! has grown. A `Track` is that memory, for as long as a changed container is verified or has to
+//! stay up afterwards (the soak). It changes nothing, and leaves the ruling to `decide::verdict`.
+//! In this file a *run* is the time from one start of the container to its exit.
+//!
+//! `Track::poll` takes these steps:
+//!
+//! - It sets aside a planned exit, as of a worker that ends with 0 at its time limit. This comes
+//!   first, because the next step would take the restart for a crash.
+//! - It derives the sign from the engine's state, restart count and health.
+//! - It doubts a good sign: the process may be gone before the engine has noticed, or the container
+//!   may not listen where the last good release did.
+//! - For any sign but `Well`, it says whether `verify.timeout` has run out.
+//!
+//! Not every restart counts against the change. Restarts are *forgiven* if they came before the
+//! change, followed a planned exit, or are excused by a neighbour such as a `db` that is not ready.
+//! When renew starts the container ahead of docker's restart delay (a *try*), the engine resets its
+//! count, so the track carries the earlier restarts over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,15 +43,17 @@ use crate::sys::process::processes;
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
 
-/// The memory of the earlier polls of a container. Its durations are monotonic times.
+/// What the earlier polls have shown of one container. A `Duration` that stands for a moment is a
+/// reading of the monotonic clock.
 pub(super) struct Track {
-    /// The time that the container had before this watch, from an earlier run.
+    /// The part of the timeout that the container has used up before this watch, if an earlier sync
+    /// started it and did not verify it.
     head_start: Duration,
     /// The first poll at which it was not well. Its timeout counts from there.
     unwell_since: Option<Duration>,
     /// The start of its present run.
     started_at: Option<DateTime<Utc>>,
-    /// The poll from which it has been up for long enough.
+    /// The moment from which a container without a health check has been up for long enough.
     steady_from: Duration,
     /// True if it has been good in its present run.
     was_well: bool,
@@ -41,39 +63,40 @@ pub(super) struct Track {
     gone_since: Option<Duration>,
     /// Its restart count at the last poll.
     restarts: u64,
-    /// The part of that count which is no evidence.
+    /// The part of `restarts` that does not count against the change.
     forgiven: u64,
     /// The restarts before renew last started it, which resets the engine's count.
     before_try: u64,
-    /// The part of those that nothing has excused.
+    /// The part of `before_try` that nothing has excused.
     unexcused_before_try: u64,
     /// The length of its last run that has crashed.
     crashed_after: Option<TimeDelta>,
-    /// The polls of its neighbours.
+    /// What the polls of its neighbours have shown.
     pub inquiry: Inquiry,
-    /// The exit by design that its present run follows, if it does.
+    /// Set if its present run follows a planned exit.
     planned_exit: Option<PlannedExit>,
-    /// The sockets of its owed ports when it was first good.
+    /// The inodes of the sockets on the ports where it has to listen, when it was first good.
     sockets: Option<BTreeSet<u64>>,
-    /// True once it has closed one of them. A supervisor may start a program again and again that listens
-    /// before it crashes, and only frequent polls see the gaps.
+    /// True once it has closed one of those `sockets`. A supervisor in the container may keep
+    /// restarting a program that listens and then crashes, and only frequent polls see the gaps.
     pub has_reopened: bool,
     /// What it was last seen to wait for, in words.
     pub awaited: Option<String>,
-    /// The rest of its time at the last poll at which it was not well.
+    /// What was left of its timeout at the last poll at which it was not well.
     pub time_left: Option<Duration>,
 }
 
-/// The run of a container that has outlived the soak, and ended with 0.
+/// An exit by design: the container ran for longer than the soak, and then ended cleanly.
 #[derive(Clone, Copy, PartialEq)]
 enum PlannedExit {
-    /// It was good, so its next start need not be awaited.
+    /// The container had been good, so the watch need not wait for it to come up again.
     AfterGoodRun,
+    /// The container has not been good yet, and still has to prove itself.
     BeforeAnyGood,
 }
 
 impl Track {
-    /// Begins with the first poll.
+    /// Begins a track with the first inspection of a container.
     pub fn new(
         clients: &Clients<'_>,
         subject: &Subject,
@@ -81,6 +104,8 @@ impl Track {
         period: Period,
     ) -> Track {
         let was_well = period == Period::Soak;
+        // Restarts from before the soak, or from before the change, are forgiven, unless the
+        // container is waiting for a restart right now.
         let is_old = was_well || subject.ran_before.contains(&seen.id);
         let forgiven =
             if is_old && seen.state != State::Restarting { seen.restart_count } else { 0 };
@@ -109,20 +134,20 @@ impl Track {
         }
     }
 
-    /// The start of the run that the next poll is about. If the container has crashed and runs again,
-    /// that is the one before.
+    /// The start of the run that the inspection `seen` is evidence about. If the container has
+    /// crashed since the last poll and is up again, that is the run that crashed.
     pub fn start_of_judged_run(&self, seen: &Inspected) -> DateTime<Utc> {
         let started = match seen.restart_count.saturating_sub(self.restarts) {
             0 => seen.started_at,
             1 if !seen.has_process() => seen.started_at,
-            // The first poll knows no earlier start.
+            // The first poll knows no earlier start, so the creation stands in for it.
             _ if self.started_at == seen.started_at => seen.created,
             _ => self.started_at,
         };
         started.unwrap_or_default()
     }
 
-    /// Reads a poll.
+    /// Takes in one inspection. Returns its sign, and whether the container has time left.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -143,7 +168,8 @@ impl Track {
             self.gone_since = None;
         }
         let sign = match self.sign(clients, subject, seen)? {
-            // The next polls show the exit. An engine that never learns of it has the timeout.
+            // The process is gone, and one of the next polls will show the exit. If the engine has
+            // not noticed it within the timeout, the container counts as exited anyway.
             Sign::Well | Sign::Unsettled if has_ended_unnoticed(clients, seen) => {
                 let since = *self.gone_since.get_or_insert(now);
                 if now - since < subject.timeout { Sign::Unsettled } else { Sign::Exited }
@@ -160,11 +186,14 @@ impl Track {
             self.has_reopened |= !first.is_subset(&sockets);
             return Ok((sign, Time::Left));
         }
+        // A worker that was good and has exited by design stays good while it comes up again.
         let is_coming_up = matches!(sign, Sign::Unsettled | Sign::Starting | Sign::NotListening(_));
         if is_coming_up && self.planned_exit == Some(PlannedExit::AfterGoodRun) && !self.had_ended {
             return Ok((Sign::Well, Time::Left));
         }
         let waited = now - *self.unwell_since.get_or_insert(now);
+        // A health check without a result yet gets the time that it needs to fail, even if that is
+        // longer than the timeout.
         let limit = if sign == Sign::Starting {
             let to_fail = seen.healthcheck.as_ref().map(time_to_fail).unwrap_or_default();
             let to_fail = if seen.is_healthy() { to_fail.min(NEXT_CHECK_MAX) } else { to_fail };
@@ -174,7 +203,9 @@ impl Track {
         };
         self.time_left = Some(limit.saturating_sub(waited));
         let is_up = waited >= limit && !self.may_crash_again(sign, seen, clients.clock.now());
-        // Each start resets the health check, which then never fails. That of the old version has passed.
+        // Each start resets the health check, so a container that keeps exiting by design may stay
+        // "starting" and never turn unhealthy. If the old version was well, that counts as a
+        // failing check once the time is up.
         let evades_check =
             self.planned_exit.is_some() && subject.setting.times.well_since.is_some();
         Ok(match (sign, is_up) {
@@ -184,8 +215,9 @@ impl Track {
         })
     }
 
-    /// The best excuse that the `neighbours` give for the `sign` of a `run`, and the one that gives it.
-    /// The poll of them was `asked` for at that monotonic time, and has ended `now`.
+    /// The strongest excuse that the `neighbours` give for the `sign` of a `run`, and the name of
+    /// the neighbour that gives it. The poll of the neighbours began at the monotonic time `asked`,
+    /// and has ended `now`.
     pub fn excuse<'n>(
         &mut self,
         neighbours: &'n Neighbours,
@@ -205,15 +237,17 @@ impl Track {
         }
     }
 
-    /// Returns true if a container that has crashed is coming up, and has not outlived its last run by far.
-    /// A poll between two crashes shows a start like any other, so only the end of that run tells.
+    /// Returns true if a container that has crashed is coming up again, and has not yet run much
+    /// longer than before that crash. The timeout then waits: a poll between two crashes looks like
+    /// any other start, so only the end of this run tells which it is.
     fn may_crash_again(&self, sign: Sign, seen: &Inspected, now: DateTime<Utc>) -> bool {
         let Some((life, started)) = self.crashed_after.zip(seen.started_at) else { return false };
         matches!(sign, Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_))
             && now - started <= recovery(life).max(DELAY_RESET)
     }
 
-    /// Takes a restart after an exit by design as none. A signal is not meant to cause even that.
+    /// Forgives a new restart if it follows a planned exit. A container that is watched because it
+    /// got a signal is not spared, since the signal is not meant to end it at all.
     fn pass_planned_exit(
         &mut self,
         clients: &Clients<'_>,
@@ -235,12 +269,12 @@ impl Track {
         Ok(())
     }
 
-    /// Its restarts, with those before renew started it.
+    /// All restarts of the container, including those before renew last started it.
     pub fn all_restarts(&self) -> u64 {
         self.before_try + self.restarts
     }
 
-    /// Says how it fares, as in "9 restarts, waiting for redis".
+    /// The text for the progress display, as in "9 restarts, waiting for redis".
     pub fn describe(&self) -> String {
         let restarts = match self.all_restarts() {
             0 => None,
@@ -251,12 +285,13 @@ impl Track {
         Vec::from_iter(restarts.into_iter().chain(awaited)).join(", ")
     }
 
-    /// Takes the restarts so far as no evidence.
+    /// Stops counting the restarts so far against the change.
     pub fn forgive(&mut self) {
         (self.forgiven, self.unexcused_before_try) = (self.restarts, 0);
     }
 
-    /// Notes that renew starts the container. Its next crash is evidence.
+    /// Notes that renew is about to start the container, which resets the engine's restart count.
+    /// The next crash is then seen as a new restart.
     pub fn begin_try(&mut self) {
         self.before_try += self.restarts;
         self.unexcused_before_try = self.unexcused();
@@ -267,6 +302,7 @@ impl Track {
         self.unexcused_before_try + self.restarts - self.forgiven
     }
 
+    /// Derives the sign from the engine's view of the container. The first matching arm wins.
     fn sign(
         &mut self,
         clients: &Clients<'_>,
@@ -281,7 +317,8 @@ impl Track {
         self.forgiven = self.forgiven.min(self.restarts);
         Ok(match (&seen.state, &seen.health) {
             _ if subject.lifetime == Lifetime::OneShot && seen.has_succeeded() => Sign::Well,
-            // The engine reports a stop a moment after the exit.
+            // The engine reports a stop a moment after the exit, so only the second poll can tell a
+            // stop on purpose from a crash.
             _ if has_ended && !had_ended => Sign::Unsettled,
             _ if has_ended && subject.origin == Watched::Signal => Sign::Exited,
             _ if has_ended && was_stopped(clients, seen, &BTreeMap::new())? => Sign::Stopped,
@@ -315,6 +352,8 @@ impl Track {
 
 /// Returns true if the process of a running container is gone. A busy engine can take seconds to notice.
 fn has_ended_unnoticed(clients: &Clients<'_>, seen: &Inspected) -> bool {
+    // A missing process means something only once renew has found a container's process under the
+    // id that the engine gives, and so is known to see such processes.
     if !clients.sees_processes.get() {
         clients.sees_processes.set(processes::is_of_container(seen.pid, seen.id.as_str()));
     }
