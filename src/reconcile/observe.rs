@@ -1,4 +1,16 @@
-//! Asks the engine and the registries about containers and images. Changes and decides nothing.
+//! The observe step of a run: collects what the engine and the registries say about the containers
+//! and images of one service. Changes and decides nothing.
+//!
+//! The planner makes no requests, so all that it needs to know is gathered here as an
+//! `Observation`: for instance that `web` has exited, and that the tag of `db` has moved. A run
+//! observes before it plans, and again after steps such as a pull. The submodules use these words
+//! too:
+//!
+//! - The *record* is the state file of the service. It describes the current *release*, which is
+//!   the last version that was deployed and verified.
+//! - An *attempt* is the entry that a run writes into the record before it changes a container.
+//! - An *outgoing* container is an old one that still runs beside its successor.
+//! - An *orphan* is a container whose compose service git no longer declares.
 
 pub mod condition;
 pub mod definition;
@@ -57,7 +69,7 @@ pub struct Observation {
     pub containers: Vec<Container>,
     /// The old containers that run beside their successors. The planner knows nothing of them.
     pub outgoing: Vec<Container>,
-    /// The record, plus the attempts whose containers exist.
+    /// The record, in which each attempt whose containers exist is entered as if it were released.
     pub record: Record,
     /// The compose services of those attempts and of the outgoing containers. They are not verified yet.
     pub unproven: BTreeSet<ServiceKey>,
@@ -76,7 +88,8 @@ impl Observation {
         self.containers.iter().filter(|c| c.belongs_to(key) && !is_temporary(&c.name))
     }
 
-    /// Those of them that have what they mount. A stopped orphan has given that up.
+    /// The containers of a compose service that still count as users of the data that they mount.
+    /// An orphan that renew has stopped does not.
     pub fn holders_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         self.containers_of(key).filter(|container| !self.stopped_orphans.is_down(container))
     }
@@ -120,7 +133,8 @@ impl Observation {
         self.containers_of(key).any(|c| c.state == State::Running && !self.works(c))
     }
 
-    /// Returns true if a container runs, and has passed its health check if it owes one.
+    /// Returns true if a container runs and passes its health check, unless it has none or renew
+    /// ignores that check.
     pub fn works(&self, container: &Container) -> bool {
         container.is_working() || checks::runs_unchecked(&self.record, container)
     }
@@ -144,7 +158,8 @@ impl Observation {
     }
 }
 
-/// Collects the planner's input for `desired` and, if changes are deferred, for the `fallback`.
+/// Collects the planner's input for `desired`, which is what git declares. If changes are deferred,
+/// it also covers the `fallback`, in which the compose services that wait have their release.
 ///
 /// # Errors
 /// Fails if the engine does not answer. A registry that does not answer counts as unknown.
@@ -251,7 +266,8 @@ fn images_of(
     Ok(images)
 }
 
-/// A record in which a stopped orphan that runs again counts as new, so that its start is verified.
+/// Returns a record in which a stopped orphan that runs again counts as a new container of its
+/// attempt, so that its start is verified.
 fn with_restarted<'r>(
     record: &'r Record,
     containers: &[Container],
@@ -267,7 +283,8 @@ fn with_restarted<'r>(
     record
 }
 
-/// The record with the attempts that took effect, and their compose services.
+/// Returns the record with the attempts that took effect entered as released, and the compose
+/// services that still have to be verified for that reason.
 fn with_attempts(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -292,8 +309,8 @@ fn with_attempts(
     interrupted::apply_attempts(record, containers, &cx.state.models(), &files, origin, has_files)
 }
 
-/// Lists the current and the outgoing containers. All of a compose service that is not `wanted` count
-/// as current, so that they are orphans together.
+/// Lists the current and the outgoing containers. If a compose service is not `wanted`, all its
+/// containers count as current, so that they become orphans together.
 fn list(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -312,6 +329,7 @@ fn list(
     Ok((containers, old))
 }
 
+/// Marks each local image that belongs to a quarantined version, which is one that has failed.
 fn mark_failed(record: &Record, images: &mut BTreeMap<String, ImageFact>) {
     for entry in record.quarantine.values().flat_map(BTreeMap::values).flatten() {
         if let Some(image) = images.get_mut(&entry.target.image) {
@@ -342,7 +360,8 @@ fn begun_changes(
     begun
 }
 
-/// The compose services that a failed change has added, and that git has dropped again. No release had their data.
+/// The compose services that a failed change has added, and that git has dropped again. They were
+/// never part of a release, so their mounts are not protected as data.
 fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Container]) -> Keys {
     let was_tried =
         |key: &ServiceKey| record.attempt(key).is_some() || record.last_quarantine(key).is_some();
@@ -356,7 +375,8 @@ fn was_released(record: &Record, key: &ServiceKey) -> bool {
     record.service(key).or(record.orphan(key)).is_some()
 }
 
-/// The mounts of a container that the data guard checks.
+/// The mounts of a container for the data guard, the check that refuses a change which would leave
+/// data behind.
 fn mounts_of(
     cx: &Context<'_>,
     desired: &Desired,

@@ -1,5 +1,9 @@
-//! Conditions that the container list does not show, such as a stop on purpose.
-//! Asks the engine only where the answer matters.
+//! Finds the state of a container for the planner, with what the engine's list does not show.
+//!
+//! "Exited (0)" may mean that a migration has succeeded, or that somebody ran `docker stop web`.
+//! Whether renew starts the container again depends on which it was. The answer comes from the
+//! engine's events, or from the record (the service's state file) once those are gone. The engine
+//! is asked only where the answer matters.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +38,8 @@ pub(super) struct Notes {
     pub left_down: Vec<LeftDown>,
 }
 
-/// Returns the state of a container, and adds to `notes`. One with compose's temporary name is a
-/// half-made replacement and counts as absent.
+/// Returns the state of a container, and adds to `notes`. A container with compose's temporary name
+/// is a half-made replacement and counts as absent.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -54,7 +58,8 @@ pub(super) fn state_of(
         _ => None,
     };
     let Some(exited) = exited else { return Ok(ContainerState::Absent) };
-    // It was started since the list was made. Its exit code is then 0, which is no success.
+    // The container may have been started since the list was made. Its exit code is then 0, which
+    // is no success.
     match exited.state {
         State::Running | State::Restarting => return Ok(ContainerState::Running),
         State::Paused => return Ok(ContainerState::Paused),
@@ -65,7 +70,8 @@ pub(super) fn state_of(
     if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now)
         || record.data.stopped.contains(&key)
     {
-        // An interrupted run was about to replace it, or to start it after a snapshot.
+        // An interrupted run was about to replace the container, or to start it after a snapshot.
+        // So its stop is renew's own.
         clients.own_stops.borrow_mut().insert(id.clone());
     }
     let stop = exited.finished_at.map(|at| (id.clone(), at));
@@ -116,7 +122,9 @@ pub(super) fn left_down(
     })
 }
 
-/// The tool for which a container is labelled, if somebody other than renew stopped it on purpose.
+/// The tool, such as docker-volume-backup, that is expected to start a stopped container again.
+/// There is one if the container has that tool's label, and somebody other than renew stopped it on
+/// purpose.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -132,8 +140,9 @@ pub(crate) fn suspended_by(
     Ok(was_stopped(clients, inspected, recorded)?.then_some(tool))
 }
 
-/// Returns true if an exited container was stopped on purpose. The `recorded` stops and the engine's
-/// events decide where they have the exit, and otherwise the container itself.
+/// Returns true if an exited container was stopped on purpose. The `recorded` stops and the
+/// engine's events decide if they still know of the exit. Otherwise the answer is inferred from the
+/// container's restart policy, exit code and labels.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -145,7 +154,7 @@ pub fn was_stopped(
     let (Some(started), Some(finished)) = (inspected.started_at, inspected.finished_at) else {
         return Ok(false);
     };
-    // A failed start also ends the restart policy.
+    // A failed start also ends the restart policy, and so would look like a stop below.
     if !inspected.error.is_empty() {
         return Ok(false);
     }
@@ -155,7 +164,8 @@ pub fn was_stopped(
     let (engine, now) = (clients.engine()?, clients.clock.now());
     let mut end = ending(engine, &inspected.id, started, now)?;
     if end == Ending::Signalled && (finished..finished + STOP_EVENT_DELAY).contains(&now) {
-        // The engine answers once that time has come.
+        // The stop event may be yet to come. Asked for events up to a future time, the engine
+        // answers once that time has come.
         end = ending(engine, &inspected.id, started, finished + STOP_EVENT_DELAY)?;
     }
     // The flag alone is also set if the kernel once killed a child process.
@@ -164,6 +174,7 @@ pub fn was_stopped(
         Ending::Stopped => Ok(true),
         Ending::Signalled | Ending::ByItself => Ok(false),
         Ending::Forgotten if lacked_memory || inspected.state != State::Exited => Ok(false),
+        // The restart policy would have restarted a container that ended by itself.
         Ending::Forgotten if inspected.is_due_for_restart() => Ok(true),
         // An engine that shuts down stops containers too, and nobody starts those again.
         Ending::Forgotten if looks_suspended(inspected) => is_up_since(engine, finished, now),

@@ -1,4 +1,11 @@
-//! Finds out which definition a container was created from: by the record, by compose's hash, or by its settings.
+//! Finds out which definition (the entry of a compose service, as resolved) a container was made
+//! from.
+//!
+//! Somebody may have recreated `web` with `docker compose up`. If that used what git declares,
+//! renew can keep the container; if it used an edited file, the container has drifted. The evidence
+//! is tried in the order of its cost: the ids and hashes in the service's record, then the hash
+//! that compose computes for git's definition, and, where no hash can tell, the container's
+//! settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,8 +31,8 @@ pub const HASH_DEADLINE: Duration = Duration::from_secs(60);
 /// Compose's config hashes, by compose service.
 pub type Hashes = BTreeMap<String, String>;
 
-/// The origin of a container's definition. One whose id is on record is never compared again, and compose is
-/// not asked about one with the recorded hash, configs and secrets.
+/// The origin of a container's definition. A container whose id is in the record is never compared
+/// again. Compose is not asked about a container that has the recorded hash, configs and secrets.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -47,7 +54,8 @@ pub fn definition_of(
     if !known.labels.contains(label) || !opened::are_mounted(&known.definition, &container.mounts) {
         return Ok(made_from(cx, stacks, Some(known), container, joins));
     }
-    // Without the definition of its predecessor, the same hash may stand for that or for the one of git.
+    // The definition of the recorded container is unknown, and the hash does not cover the content
+    // of configs and secrets. So the same hash may stand for that definition or for git's.
     if !known.is_known() && !given_files::of_definition(&known.definition).is_empty() {
         return Ok(match made_from(cx, stacks, None, container, joins) {
             Definition::Declared => Definition::Declared,
@@ -173,8 +181,8 @@ fn by_likeness(
     })
 }
 
-/// The hashes of all services of `model`, with their dependencies and as under `--no-deps`. The
-/// two differ in compose 2.26.
+/// The hashes of all compose services of `model`, with their dependencies and as under `--no-deps`.
+/// The two differ in compose 2.26.
 ///
 /// # Errors
 /// Fails if compose cannot be run.
@@ -209,7 +217,8 @@ pub fn hashes_of(
     Ok([whole, hashes(&model)?])
 }
 
-/// Writes into a model which containers a service joined, as compose does before it hashes.
+/// Writes into a model whose namespaces a compose service has joined, by replacing `service:NAME`
+/// with `container:ID`. Compose does the same before it hashes.
 pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
     let Some(service) = model["services"].get_mut(service) else { return };
     for join in joins {

@@ -1,4 +1,7 @@
-//! Finds out if a container waits to be healed, so that no slow registry is waited for.
+//! Finds out if a container is down and waits to be healed (started or recreated).
+//!
+//! A run asks the registries about moved tags before it starts anything. If `web` is down, a slow
+//! registry would prolong the outage, so the lookups then get less time.
 
 use chrono::{DateTime, Utc};
 
@@ -8,8 +11,9 @@ use crate::decide::plan::{
 };
 use crate::state::{DelayKey, Record};
 
-/// Returns the patience that the containers allow. One that renew will not start now does not
-/// count: it may stay down for long, and a new image may be its cure.
+/// Returns how long the lookups of this run may take. A container that renew will not start now, as
+/// during a back-off, does not shorten that time: it may stay down for long, and a new image may be
+/// its cure.
 pub(super) fn patience(
     desired: &Desired,
     facts: &[ContainerFact],

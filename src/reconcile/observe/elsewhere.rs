@@ -1,5 +1,8 @@
-//! Containers of another directory, such as the clone of another tool. The record keeps their
-//! place, so that one which is removed can be healed as it was. Changes no container.
+//! Tracks containers that were created from another directory, such as the clone of another tool.
+//!
+//! A `web` that was started in `/opt/old` has its relative mounts there, not in renew's working
+//! tree. The record (the service's state file) keeps that directory and those mounts, so that a
+//! removed container can be recreated as it was. Changes no container.
 
 use std::path::Path;
 
@@ -8,8 +11,9 @@ use crate::state::Record;
 use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path::is_gone;
 
-/// The directory that a container belongs to, without links. One that renew healed belongs where
-/// its predecessor did, whatever its label says: healing accepts no move.
+/// The directory that a container belongs to, with symbolic links resolved. A container that renew
+/// has recreated to heal it belongs where its predecessor did, whatever its label says, because
+/// healing does not count as accepting a move.
 pub fn directory_of(container: &Container, record: &Record) -> Option<String> {
     let known = record.service(&container.key());
     let known = known.filter(|known| known.containers.contains(&container.id.0));
@@ -24,7 +28,7 @@ pub fn forget_vanished(record: &mut Record) {
     }
 }
 
-/// A path of the host as records and facts have it.
+/// Resolves the symbolic links in a host path. Records and the planner's facts use this form.
 pub fn without_links(path: &str) -> String {
     real(Path::new(path)).to_string_lossy().into_owned()
 }

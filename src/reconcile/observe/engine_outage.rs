@@ -56,9 +56,9 @@ pub fn is_unreachable(problem: &Problem) -> bool {
 
 /// Returns true if the engine has been up since `at`, or restarted without stopping containers.
 ///
-/// If no network shows its start time, the proof is an older event (events are lost in a restart)
-/// or a container that has run since then (they stop with the engine, except under
-/// `live-restore`). Without proof the answer is false.
+/// The engine's start time is read from its networks. If no network shows it, the proof is an older
+/// event (events are lost in a restart) or a container that has run since then (containers stop
+/// with the engine, except under `live-restore`). Without proof the answer is false.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -1,5 +1,9 @@
-//! Finds the networks that somebody has joined a container to, as with `docker network connect`, and says
-//! which of them its successor can get. Changes nothing.
+//! Finds the *extra networks* of a container: those that somebody has joined it to by hand.
+//!
+//! After `docker network connect proxy web`, the next update would cut `web` off from `proxy`,
+//! since compose knows nothing of that network. So renew notes such networks before it replaces a
+//! container, and joins the successor to them. This file says for each whether that is possible,
+//! and words the warnings for the user. Changes nothing.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -57,7 +61,8 @@ pub fn find(
 pub enum Fate {
     /// renew joins the successor to it.
     Joined,
-    /// The same, but the network no longer offers this fixed address.
+    /// renew joins the successor, but without this fixed address, which the network no longer
+    /// offers.
     JoinedWithout(IpAddr),
     /// Compose joins it, with the settings of git.
     Declared,
@@ -195,7 +200,8 @@ pub fn is_for(extra: &ExtraNetwork, container: &Container) -> bool {
     container.belongs_to(&extra.key) && container.number == extra.replica
 }
 
-/// Returns true if a network has an address, and no other container does. The engine would refuse the start.
+/// Returns true if `address` lies in a subnet of the network, and no other container has it.
+/// Otherwise the engine would refuse to start the successor.
 fn offers(
     engine: &Engine,
     network: &NetworkInspected,

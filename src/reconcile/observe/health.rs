@@ -1,4 +1,8 @@
-//! Asks the engine how the containers of all services fare now. A host on which all is well takes one list of
+//! Asks the engine how the containers of the host's services fare right now.
+//!
+//! The records say only what the last run saw, and `web` may have crashed since. So `renew status`,
+//! `renew why` and the daemon ask here for the health of each compose service and for *incidents*,
+//! such as an exit or a failing check. If all is well, polling the whole host takes one list of
 //! containers and one of volumes. Changes nothing, and stores nothing.
 
 pub mod checks;
@@ -104,7 +108,8 @@ pub(crate) fn of_service<'c>(
     Ok(sight)
 }
 
-/// The image and the compose hash of a running container, if either is not that of the release.
+/// The image id and the compose hash of a running container, if it is a *stranger*: the release
+/// neither lists the container nor has both its image and its hash.
 pub(crate) fn as_stranger(record: &Record, container: &Container) -> Option<String> {
     let past = record.service(&container.key())?;
     let (image, hash) =
@@ -115,8 +120,9 @@ pub(crate) fn as_stranger(record: &Record, container: &Container) -> Option<Stri
     (runs && !is_verified).then(|| format!("{image} {hash}"))
 }
 
-/// The ids of running, unhealthy containers whose policy acts on that. Unverified changes are left
-/// out: they are watched already, and recreating them again would not help. Neither does it mend a waived check.
+/// The ids of the running, unhealthy containers that `recreate_on` asks to recreate. Unverified
+/// changes are left out: they are watched already, and recreating them again would not help. So are
+/// containers whose check has never passed and is ignored, since a new container would not mend it.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -149,7 +155,8 @@ fn own_volumes(record: &Record) -> BTreeMap<&str, &Value> {
     own.filter_map(|volume| Some((volume["name"].as_str()?, volume))).into_map()
 }
 
-/// Names the keys in which a volume was `made` otherwise than it is `declared`. Values may be passwords.
+/// Names the keys in which a volume was `made` otherwise than it is `declared`. The values are left
+/// out, since they may be passwords.
 fn differences(declared: &Value, made: &BTreeMap<String, String>) -> Vec<String> {
     let driver = declared["driver"].as_str().unwrap_or("local");
     let mut wanted = [("driver".to_owned(), driver)].into_map();

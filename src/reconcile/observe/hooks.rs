@@ -1,5 +1,8 @@
-//! Finds the `pre_start` hooks that are running, whoever started them, and says what has to wait for
-//! them. Changes nothing.
+//! Finds the `pre_start` hooks that are running, whoever started them, and says what has to wait.
+//!
+//! Compose runs such a hook, often a migration, in a container of its own before `web` starts. The
+//! hook outlasts a killed renew. A later run must neither start it a second time nor stop the `db`
+//! that it works on. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +30,8 @@ pub fn running(engine: &Engine, project: &str) -> Result<Vec<Container>, Problem
     Ok(running)
 }
 
-/// Returns true if an action would double a hook, or stop one of the compose services that it `needs`.
+/// Returns true if an action could run a hook a second time, or would stop one of the compose
+/// services that the hook `needs`.
 pub fn is_disturbed_by(hook: &Container, needs: &BTreeSet<ServiceKey>, action: &Action) -> bool {
     action.step != Step::Nothing && action.belongs_to(&hook.key())
         || (action.step == Step::Recreate || action.restarts()) && needs.contains(&action.key())
@@ -46,7 +50,8 @@ pub fn still_running(hook: &str) -> String {
     )
 }
 
-/// Returns true for a `docker run` of an image that compose has built, which passes its labels on.
+/// Returns true for a plain `docker run` of an image that compose has built. Such a container
+/// inherits compose's labels from the image, and so can be mistaken for a hook.
 fn is_plain_run(engine: &Engine, container: &Container) -> Result<bool, Problem> {
     let image = engine.image(&parse(container.image_id.as_str())?)?;
     Ok(image.is_none_or(|image| image.labels.contains_key("com.docker.compose.service"))

@@ -1,5 +1,9 @@
-//! Finds the local image of each reference, and compares it with the registry and with the platform
-//! that it is wanted for.
+//! Collects the planner's facts about each image reference that a service uses.
+//!
+//! `nginx:1` can mean a new image without any commit. So each run finds the local image of a
+//! reference, asks the registry whether the tag has moved, and checks that the image is made for
+//! the wanted platform. Docker's two image stores, the classic one and containerd's, treat ids and
+//! digests differently, which accounts for most special cases here. Nothing is pulled.
 
 pub mod aging;
 pub mod builds;
@@ -23,7 +27,7 @@ use aging::Aging;
 use local_image::{claims_of, is_here, parse, platform_of, suits};
 use origin::Origin;
 
-/// The poll of the images of one service.
+/// The context for collecting the image facts of one service.
 pub(super) struct ImageScan<'a> {
     pub clients: &'a Clients<'a>,
     pub service: &'a Service,
@@ -32,7 +36,8 @@ pub(super) struct ImageScan<'a> {
 }
 
 impl ImageScan<'_> {
-    /// The local and the registry state of every image that `desired` declares, and of the `bases`.
+    /// The local and the registry state of every image that `desired` declares, and of the `bases`,
+    /// the base images of its builds.
     pub fn facts(
         &self,
         desired: &Desired,
@@ -83,7 +88,8 @@ impl ImageScan<'_> {
             if let Some(named) =
                 reference.filter(|it| ask && it.is_moving()).and_then(Reference::named)
             {
-                // An image that waits for a lease slot may have failed elsewhere and been replaced.
+                // While the update waits for a lease slot (its turn among several hosts), the image
+                // may fail on another host and be replaced. So no cached answer is used.
                 let is_waiting = service.lease.is_some()
                     && users().any(|it| image.is_some_and(|image| image.id != it.image_id));
                 let mut age_max =
@@ -108,8 +114,9 @@ impl ImageScan<'_> {
     }
 }
 
-/// The image that renew has pulled for a reference, and that waits behind the `tagged` one. It is the
-/// target only while some compose service follows that tag.
+/// The image that renew has pulled for a reference under a private name, while the tag still names
+/// the older, `tagged` image. It stands for the reference only while some compose service follows
+/// that tag.
 fn waiting_image(
     clients: &Clients<'_>,
     desired: &Desired,
@@ -127,7 +134,8 @@ fn waiting_image(
     Ok(None)
 }
 
-/// The steps from the images of `containers` to the local one, unless a pull is to replace that.
+/// The change of version from each image of the `containers` to the local image, by the old image's
+/// id. Empty if a pull is about to replace the local image.
 fn versions<'c>(
     clients: &Clients<'_>,
     reference: &str,
@@ -205,7 +213,8 @@ fn aliases<'c>(
     Ok(same)
 }
 
-/// Returns true if the inspections that a change needs anyway show that a container is not of an image.
+/// Returns true if the layers show that a container does not run `image`. This uses only the image
+/// inspections that a change needs anyway.
 fn has_other_layers(clients: &Clients<'_>, container: &Container, image: &Image) -> bool {
     let inspect = |id: &ImageId| clients.known_image(id.as_str()).ok().flatten();
     let Some((old, new)) = inspect(&container.image_id).zip(inspect(&image.id)) else {
@@ -234,7 +243,8 @@ fn compare_with_registry(
     }
     let answer = clients.registry_digest(tag, fact.local_id.as_deref(), age_max);
     let meant = answer.as_ref().ok().map(|digest| format!("{}@{digest}", tag.familiar_name()));
-    // A second platform of an index that has just been pulled.
+    // The classic store gives no digest to the second platform of an index that has just been
+    // pulled, so the registry's digest is used if this host has it.
     if image.is_some() && fact.digests.is_empty() {
         fact.digests.extend(meant.clone().filter(|meant| is_here(clients, meant).unwrap_or(false)));
     }
@@ -255,8 +265,8 @@ fn compare_with_registry(
     }
 }
 
-/// Notes the platforms that compose services want and their local images are not made for. Makes
-/// no request for one that has run its image with the same `platform`.
+/// Notes where a local image is not made for the platform that a compose service wants. Makes no
+/// request for a compose service that has already run that image with the same `platform`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -1,4 +1,9 @@
 //! Finds out from the containers which recorded attempts took effect.
+//!
+//! Before a run replaces `web`, it writes an *attempt* with the intended version (the *goal*) into
+//! the service's record. If the run is killed, the record does not say whether the new container
+//! was created. Each observation settles that here, so that a container of the goal is verified
+//! instead of being replaced once more.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,12 +14,14 @@ use crate::docker::temporary_name::is_temporary;
 use crate::stacks::model::storage::opened;
 use crate::state::{Record, ServiceRecord};
 
-/// Returns the record with the goals of the attempts that took effect, and their compose services.
+/// Returns the record with the goals of the attempts that took effect entered as released, and the
+/// compose services that are therefore unverified.
 ///
-/// An attempt took effect if the service has containers, all of them new, and their labels name a
-/// file below `models` or the repository's `files`. A manual `docker compose up` names those files
-/// too, so for an attempt of an earlier run the config hash must match. If the attempt has no hash
-/// yet, `made_from` decides. No hash covers configs and secrets, so `has_files` tells about those.
+/// An attempt took effect if its compose service has containers, all of them new, and their labels
+/// name a compose file below `models` (renew's own folder) or the repository's `files`. A manual
+/// `docker compose up` names those files too, so for an attempt of an earlier run the config hash
+/// must match. If the attempt has no hash yet, `made_from` decides. No hash covers configs and
+/// secrets, so `has_files` tells about those.
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
@@ -70,7 +77,8 @@ pub fn apply_attempts(
             done.containers = now.iter().map(|c| c.id.0.clone()).collect();
             done.labels = now.iter().filter_map(|c| c.config_hash.clone()).collect();
             done.image_id = now.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
-            // No reference may name an image that the compose service has kept.
+            // If the compose service has kept its image, there may be no tag left that names it, so
+            // the digests are carried over from the release.
             if let Some(past) = record.service(&key).filter(|past| past.image_id == done.image_id) {
                 done.image_digests.clone_from(&past.image_digests);
             }
@@ -82,8 +90,8 @@ pub fn apply_attempts(
     (settled, unproven)
 }
 
-/// Returns true if a container fits a `goal`, and has something of it that the `release` lacks. After a
-/// rollback renew has made containers of both, so it is not enough that one is new.
+/// Returns true if a container fits a `goal`, and has an image or a definition that the `release`
+/// lacks. After a rollback renew has made containers of both versions, so a new id is no proof.
 fn shows_goal(
     container: &Container,
     origin: Definition,

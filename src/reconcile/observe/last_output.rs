@@ -1,4 +1,7 @@
-//! Makes the last output of a container fit to be stored and shown: without secrets and control characters.
+//! Prepares the last output of a failing container for the history and for notices.
+//!
+//! A rollback removes the container together with its log, so renew keeps the last lines as
+//! *evidence* of what went wrong. Secrets and control characters are taken out first.
 
 use crate::docker::engine::{Container, LogTail};
 use crate::secrets::{self, Secrets};

@@ -1,4 +1,10 @@
-//! Finds the ports on which a container listens, also in a network that it shares. Makes no connection.
+//! Finds the ports and Unix sockets on which a container listens, from `/proc`. Makes no
+//! connection.
+//!
+//! `verify.ports` requires a new version to listen where the old one did, so each port must be put
+//! down to the right container. That is hard if a network namespace is shared, as with
+//! `network_mode: "service:vpn"`: all containers in it show the same sockets. There `vpn` is called
+//! the *provider*, the containers that have joined it are *clients*, and all are *siblings*.
 
 use std::path::{Path, PathBuf};
 
@@ -15,12 +21,13 @@ use crate::sys::net::ports::peers::socket_paths;
 #[derive(Default)]
 pub struct Sight {
     pub listened: Listened,
-    /// The ports that may be its own, and that it cannot be made to owe. A VPN must not wait for the port of
-    /// a client that starts after it, and nobody knows who else listens in the host's network.
+    /// The ports that may be the container's own, but cannot be required of its next version. A VPN
+    /// must not wait for the port of a client that starts after it, and nobody knows who else
+    /// listens in the host's network.
     pub uncertain: InnerPorts,
 }
 
-/// Looks at a container that runs. `None` if renew cannot see it.
+/// Finds the ports of a running container. Returns `None` if renew cannot see its sockets.
 pub fn poll(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight>, Problem> {
     let Some(open) = sockets(container.id.as_str(), container.pid) else { return Ok(None) };
     let mut sight = Sight::default();
@@ -84,7 +91,7 @@ pub fn socket_mounts(container: &Inspected) -> Vec<&ContainerMount> {
 
 /// The ways in which others can call a container. `None` if renew cannot see it.
 pub(crate) fn endpoints(container: &Inspected) -> Option<Endpoints> {
-    /// The kernel chooses a port from here on, and another at each start (`ip_local_port_range`).
+    /// The first of the ports that the kernel assigns, anew at each start (`ip_local_port_range`).
     const CHOSEN_MIN: u16 = 32_768;
     let mut ports = tcp_ports(container.id.as_str(), container.pid)?;
     // The network of the host has the ports of everybody.
@@ -94,7 +101,7 @@ pub(crate) fn endpoints(container: &Inspected) -> Option<Endpoints> {
     Some(Endpoints { ports, sockets: sockets.collect() })
 }
 
-/// `/var/run` is a link to `/run` in nearly every image.
+/// Drops a leading `/var`, since `/var/run` is a link to `/run` in nearly every image.
 pub fn without_var(path: &Path) -> PathBuf {
     Path::new("/").join(path.strip_prefix("/var").unwrap_or(path))
 }

@@ -1,4 +1,7 @@
-//! Reads the settings that a container has in mounted files, to find the hosts that they name.
+//! Reads the files that a container mounts, so that callers can search them for host names.
+//!
+//! A `db:5432` in a mounted `site.conf` may be the only sign that `web` needs `db`. Verification
+//! and snapshots both look for such undeclared dependencies.
 
 use std::path::PathBuf;
 
@@ -6,7 +9,7 @@ use crate::docker::engine::ContainerMount;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::text_or_empty;
 
-/// The limits within which they are read.
+/// The most paths that are visited, and the size limit for one file.
 const FILES_MAX: usize = 200;
 const BYTES_MAX: u64 = 1 << 18;
 

@@ -1,5 +1,9 @@
-//! Input for the data guard: the mounts of containers and the directories of our stacks. Looks at
-//! paths of this host; reads no content and changes nothing.
+//! Collects the input of the data guard, the check that refuses a change which would leave data
+//! behind.
+//!
+//! If a commit renames the volume of `db`, the new container would start empty. To notice that, the
+//! planner needs the mounts of the present container that may hold data, and the `VOLUME` paths of
+//! the old and the new image. Looks at paths of this host; reads no content and changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -17,8 +21,9 @@ use crate::stacks::model::storage::mounts::clean;
 use crate::state::Record;
 use crate::sys::disk::fs::real;
 
-/// The mounts of a container that may hold the only copy of data: writable, and not a tracked
-/// file, a socket or a device. `files` are the mounted paths of the repository at `top`.
+/// The mounts of a container that may hold the only copy of data: writable, and not a tracked file,
+/// a socket, a pipe or a character device. `files` are the mounted paths of the repository at
+/// `top`.
 pub fn observed(
     mounts: &[engine::ContainerMount],
     top: &Path,

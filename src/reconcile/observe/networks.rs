@@ -47,7 +47,7 @@ fn missing(asked_for: &BTreeSet<String>, state: &State, is_in: &[Network]) -> Ve
 }
 
 /// The networks of `definition` that a container is not in, except for those in `apart`, which it
-/// already lacked at the takeover.
+/// already lacked when renew first saw it (the takeover).
 ///
 /// # Errors
 /// Fails if the engine does not answer. It is asked only if the container list shows a loss.

@@ -1,8 +1,12 @@
-//! What the planner is told of the containers that renew has stopped and kept for their anonymous volumes.
+//! Tells the planner about the orphans that renew has stopped instead of removing them.
 //!
-//! Such a container stands in for one that was removed. So once git or a rollback declares its compose
-//! service again, it counts as missing: its start is then an addition, which no `heal` forbids, which waits
-//! for windows and for other writers of its data, and which is verified and undone like any other.
+//! An orphan is a container whose compose service git no longer declares. If it has anonymous
+//! volumes, renew stops it and keeps it for their sake.
+//!
+//! Such a container stands in for one that was removed. So once git or a rollback declares its
+//! compose service again, it counts as missing. Its start is then an addition: no `heal` setting
+//! forbids it, it waits for maintenance windows and for other writers of its data, and it is
+//! verified and undone like any other.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +22,7 @@ use crate::state::{Record, StateDir};
 pub struct StoppedOrphans(BTreeMap<String, Stage>);
 
 impl StoppedOrphans {
-    /// Finds them among some `containers`.
+    /// Finds the stopped orphans among some `containers`.
     pub fn among(state: &StateDir, containers: &[Container]) -> StoppedOrphans {
         let mut found = BTreeMap::new();
         for Container { id, .. } in containers {
@@ -27,17 +31,18 @@ impl StoppedOrphans {
         StoppedOrphans(found)
     }
 
-    /// How far renew has come with a container; `None` if it is none of them.
+    /// How far renew has come with stopping a container; `None` if it is no such orphan.
     pub fn stage(&self, container: &Container) -> Option<Stage> {
         self.0.get(&container.id.0).copied()
     }
 
-    /// Returns true if a container is one of them, and does not run.
+    /// Returns true if a container is such an orphan, and does not run.
     pub fn is_down(&self, container: &Container) -> bool {
         self.stage(container).is_some() && is_down(container)
     }
 
-    /// Returns true if a container is one of them, and runs: before its stop, or since a new start.
+    /// Returns true if a container is such an orphan, and runs: before its stop, or since a new
+    /// start.
     pub fn is_up(&self, container: &Container) -> bool {
         self.stage(container).is_some() && !is_down(container)
     }
@@ -47,11 +52,12 @@ impl StoppedOrphans {
         self.is_down(container) && self.stage(container) != Some(Stage::Changing)
     }
 
-    /// The compose services that owe a start whatever `heal` says, since they are `declared` again, or
-    /// else a stop if they are to be kept.
+    /// The compose services for which renew has work left, whatever `heal` says: a start if they
+    /// are `declared` again, or else a stop if they are to be kept.
     ///
-    /// A stop is owed by a container that has exited too, since the engine may start it with the host.
-    /// Only a job that has completed is left as it is, so that a revert does not run it again.
+    /// A container that has exited needs that stop too, since the engine may start it when the host
+    /// boots. Only a job that has completed is left as it is, so that a revert does not run it
+    /// again.
     pub(super) fn unfinished(
         &self,
         (containers, facts): (&[Container], &[ContainerFact]),
@@ -67,7 +73,8 @@ impl StoppedOrphans {
                 _ if declared.contains(&key) => self.is_down(container),
                 ContainerState::Exited(_) if has_completed => false,
                 ContainerState::Exited(0) | ContainerState::Absent if past.is_none() => false,
-                // The run that has stopped it was cut off before its release.
+                // The release still lists it, so the run that stopped it was interrupted before it
+                // recorded a new release.
                 _ if record.service(&key).is_some() => true,
                 _ => !self.is_at_rest(container),
             };

@@ -1,10 +1,14 @@
-//! Tells the old containers of an overlap from the current ones. Changes nothing.
+//! Tells *outgoing* containers from current ones. Changes nothing.
+//!
+//! With `start_first`, the old `web` is renamed and keeps serving while its successor starts, and
+//! is drained afterwards. The planner must not take it for a second replica. Its name shows the
+//! stage, so even a run that follows an interrupted one can tell.
 
 use crate::docker::engine::{Container, Outgoing};
 use crate::state::Record;
 
-/// Returns true for a container that is on its way out. One that has given up its name and has no
-/// successor is still the current one.
+/// Returns true for a container that is on its way out. A container that has been renamed but has
+/// no successor is still the current one.
 pub fn is_outgoing(container: &Container, all: &[Container]) -> bool {
     match Outgoing::of(container) {
         None => false,
@@ -21,8 +25,9 @@ pub(super) fn returns(container: &Container, record: &Record) -> bool {
         && record.last_quarantine(&key).is_some_and(|entry| entry.holds())
 }
 
-/// Replicas give up their names newest first, and get them back oldest first. So none that still has
-/// its name passes for a successor.
+/// Returns true if a newer container has taken the place of a renamed one. Replicas give up their
+/// names newest first, and get them back oldest first. So an old replica that still has its name
+/// never passes for a successor.
 fn has_successor(container: &Container, all: &[Container]) -> bool {
     let key = container.key();
     let at = |stage| all.iter().filter(move |it| Outgoing::of(it) == stage);

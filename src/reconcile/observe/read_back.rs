@@ -24,7 +24,8 @@ use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path;
 use crate::sys::sha256::sha256;
 
-/// The keys of the configs and secrets that a container is known to have otherwise than a `definition` of a `stack`.
+/// The keys of the configs and secrets in which a container is known to differ from a `definition`
+/// of a `stack`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -56,7 +57,8 @@ pub fn differences(
     Ok(keys)
 }
 
-/// The hash of what compose has copied to a `path`, if that can be known. A pass asks the engine once.
+/// The hash of what compose has copied to a `path` in a container, if that can be known. The result
+/// is cached, so that one sync asks the engine only once.
 fn copy_sha256(
     clients: &Clients<'_>,
     container: &Container,
@@ -78,7 +80,7 @@ fn copy_sha256(
     Ok(hash)
 }
 
-/// What a container shows of a copy.
+/// What a container shows of a file that compose copies into it.
 enum Finding {
     /// Compose has copied this. No file counts as empty content.
     Content(Vec<u8>),
@@ -89,7 +91,8 @@ enum Finding {
 }
 
 fn read(clients: &Clients<'_>, container: &Container, path: &str) -> Result<Finding, Problem> {
-    // The engine sets up all mounts for the reading, and would create a folder in the place of such a source.
+    // The engine sets up all mounts in order to read a file, and would create a folder in the place
+    // of a source that is gone.
     let mut binds = container.mounts.iter().filter(|mount| mount.kind == "bind");
     if let Some(gone) = binds.find(|mount| host_path::is_gone(Path::new(&mount.source))) {
         return Ok(Finding::Unknown(format!("it mounts {}, which is gone", gone.source)));

@@ -1,5 +1,9 @@
 //! Observes the namespaces and volumes that containers share. Changes nothing.
-//! Inspects only containers that are declared to share, so other stacks cost no request.
+//!
+//! With `network_mode: "service:vpn"`, `app` *joins* the network namespace of its *parent* `vpn`.
+//! If `vpn` is restarted or replaced, `app` keeps running in the old namespace and is cut off. The
+//! planner repairs that, and learns here whether each join still holds. Only containers that are
+//! declared to share are inspected, so other stacks cost no request.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,10 @@
 //! Forgets recorded networks and volumes whose old definition no longer matters.
+//!
+//! The record (the service's state file) has a hash of each top-level network and volume, its
+//! *topology*. If git changes the options of the volume `data`, the existing volume still has the
+//! old ones, and the hashes tell the planner of that conflict. Once the volume is removed, or an
+//! operator has run `renew accept`, the conflict is over. So each observation first drops such
+//! entries.
 
 use crate::clients::Clients;
 use crate::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
@@ -44,8 +50,10 @@ pub fn forget(
     Ok(())
 }
 
-/// The record knows volumes by their keys, and the engine by their names. This lets each be compared with the
-/// volume of the same name in the release, whatever its key was and whatever was refused since.
+/// Matches the recorded volumes to the declared ones by name. The record knows volumes by their
+/// keys in the compose file, and the engine by their names. Afterwards each declared volume is
+/// compared with the release's volume of the same name, whatever its key was and whatever was
+/// refused since.
 pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     let Some(project) = record.projects.get_mut(&stack.project) else { return };
     let released =
@@ -56,7 +64,8 @@ pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
         let namesakes = released.clone().filter(|(_, volume)| volume["name"] == **real);
         let Some((old_key, volume)) = namesakes.max_by_key(|(old_key, _)| *old_key == key) else {
             if released.clone().any(|(old_key, _)| old_key == key) {
-                // It is another volume, so the guard of the mounts asks.
+                // The key names another volume than before. That is a case for the check of the
+                // mounts, which refuses to leave data behind.
                 project.topology.remove(entry);
             }
             continue;

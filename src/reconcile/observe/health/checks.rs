@@ -1,5 +1,10 @@
-//! Finds the health checks that have never passed, as one that calls a `curl` which its image lacks. Such
-//! a check says nothing about a new version, and is waived. Changes nothing.
+//! Finds the health checks that have never passed, and *waives* (ignores) them. Changes nothing.
+//!
+//! If the check of `web` calls a `curl` that its image lacks, every version is unhealthy, and every
+//! update would be rolled back. Such a check says nothing about a new version. It is waived if no
+//! check of that compose service was ever seen to pass, and it was failing at the takeover (renew's
+//! first run over the container) or has failed for a day. Until then the check is *owed*: a new
+//! container has to pass it. Runs keep these findings in the service's record.
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -19,13 +24,14 @@ use crate::state::containers::health_baseline::{Checks, Debt, FailingCheck};
 use crate::sys::sha256::sha256;
 use crate::text::sanitize::one_line;
 
-/// The time for which a check must fail, unless it did so at the takeover.
+/// The time for which a check must fail before it is waived, unless it failed at the takeover.
 const HOPELESS_AFTER: TimeDelta = TimeDelta::days(1);
 /// The number of images that keep their waiver after the check has passed on another.
 const IMAGES_MAX: usize = 8;
 
-/// Returns the checks of a record with what its `containers` show. A change that has failed and stays
-/// earns a waiver only when it `is_replaced`, and so never for itself.
+/// Returns the record's knowledge of health checks, updated by what the `containers` show. The
+/// container of a failed change that was left in place earns a waiver only once it `is_replaced` by
+/// a further change. So a version never passes by having its own check waived.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -40,6 +46,7 @@ pub fn review(
         let (key, id) = (container.key(), &container.id.0);
         let has_failed = checks.failing.iter().any(|check| check.key == key);
         let is_healthy = shows_health(&container.status);
+        // An inspection costs a request, so it is made only if the list hints at something new.
         let has_news = match (checks.passed.contains(&key), is_healthy) {
             (true, true) => false,
             (true, false) => has_failed && !container.is_working(),
@@ -65,14 +72,14 @@ pub fn review(
     Ok(checks)
 }
 
-/// What a container is to renew.
+/// The role of a container, which decides if its failing check can be waived.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
-    /// This run finds it.
+    /// This run sees it for the first time.
     TakenOver,
-    /// It is the measure for the next version.
+    /// It is the version with which the next one is compared.
     Old,
-    /// It has to prove itself.
+    /// It belongs to a change that is not verified yet, and so earns no waiver.
     New,
 }
 
@@ -132,7 +139,8 @@ fn note_pass(checks: &mut Checks, key: ServiceKey, seen: &Inspected) {
     checks.passed.insert(key);
 }
 
-/// Finds the entry for the check of a container. One that is `owed_until` some time is added.
+/// Finds the entry that says if the check of a container is owed or waived. A missing entry is
+/// added as owed, provided that `owed_until` gives the time from which it may be waived.
 fn debt_of<'c>(
     checks: &'c mut Checks,
     key: &ServiceKey,
@@ -159,7 +167,8 @@ fn failing_since(seen: &Inspected) -> Option<DateTime<Utc>> {
     seen.probes.last()?.end.checked_sub_signed(TimeDelta::from_std(streak).ok()?)
 }
 
-/// Returns true if a container has this check. One with another command is a new check, and is owed.
+/// Returns true if a container has this check. A check with another command is a new one, and has
+/// to pass.
 fn is_of(check: &FailingCheck, seen: &Inspected) -> bool {
     let own = seen.healthcheck.as_ref();
     own.is_some_and(|own| hash_of(own) == check.sha256 || command_of(own) == check.command)
@@ -173,8 +182,9 @@ fn command_of(check: &Healthcheck) -> String {
     hide(&check.command.get(1..).unwrap_or_default().join(" "))
 }
 
-/// The beginning of the command of a check. A password may stand nowhere else, and so be unknown to renew.
-/// The name therefore ends before the first word that is more than a flag, a path or a local address.
+/// A name for a check in messages: the beginning of its command. The command may hold a password
+/// that appears nowhere else, which renew then cannot know and hide. The name therefore ends before
+/// the first word that is more than a flag, a path or a local address.
 pub fn name_of(check: &Healthcheck) -> String {
     name_in(&command_of(check))
 }
@@ -218,7 +228,8 @@ pub(super) fn waiver_of(record: &Record, container: &Container) -> Option<(Strin
     Some((check.map(|it| name_in(&it.command)).unwrap_or_default(), health))
 }
 
-/// Names what cannot do without the check of a compose service, which is therefore never waived.
+/// Names what relies on the health check of a compose service: `start_first`, or a dependent that
+/// waits for `service_healthy`. An update then has to pass the check in any case.
 pub fn needed_by(service: &Service, stacks: &Stacks, key: &ServiceKey) -> Option<String> {
     if service.for_compose_service(&key.service).update_order == UpdateOrder::StartFirst {
         return Some("start_first".to_owned());

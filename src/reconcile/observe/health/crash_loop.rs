@@ -1,4 +1,10 @@
 //! Reads the exits of containers that restart, and finds those in a crash loop. Changes nothing.
+//!
+//! A `worker` that docker restarts after each crash is "running" in most listings. The engine
+//! counts the restarts, but forgets an exit code at the next start and its events soon after. So
+//! this file builds an `ExitLog` from the count and the remaining events, and the health baseline
+//! (the part of the record on how containers have behaved) carries that log from one run to the
+//! next.
 
 use std::time::Duration;
 
@@ -67,8 +73,9 @@ pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Ut
     log.is_loop(phase, soak, now)
 }
 
-/// Continues the `known` log of a container. Without one, exits that the engine has forgotten may be of
-/// any age, and are left out. Asks the engine only if the container has restarted since.
+/// Brings the `known` exit log of a container up to date. Without such a log, the exits that the
+/// engine has forgotten may be of any age, and are left out. Asks the engine only if the container
+/// has restarted since the log was made.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -101,6 +108,8 @@ pub fn exits(
         let ending = ending_by(seen.exit_code);
         remembered.push(SeenExit { began: Some(started), at: ended, ending });
     }
+    // The restart count decides how many exits are new. The events supply the details of the latest
+    // ones, and the rest are entered as `lost`.
     let older = remembered.len().saturating_sub(usize::try_from(growth).unwrap_or(usize::MAX));
     // The count lacks the exits from before a stop by hand.
     let remembered = &remembered[if stopped.is_empty() { older } else { 0 }..];

@@ -1,5 +1,7 @@
-//! Examines one container. Its health and its incident come from the same finding, so they cannot disagree.
-//! Changes nothing.
+//! Examines one container for reports such as `renew status` and `renew why`. Changes nothing.
+//!
+//! The result is its health (such as "down") and the incident behind it (such as "exited with code
+//! 1"). Both come from the same finding, so they cannot disagree.
 
 use super::checks::runs_unchecked;
 use super::crash_loop::{USUAL_SOAK, exits, has_just_started, is_loop};
@@ -19,7 +21,7 @@ pub(in crate::reconcile::observe) struct Examination {
     pub incident: Option<Incident>,
 }
 
-/// The containers that are inspected.
+/// Says which containers are worth an inspection. The others are judged from the engine's list.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Depth {
     /// Those that are down, or have just started.
@@ -48,7 +50,7 @@ pub(crate) fn as_listed(record: &Record, container: &Container) -> Health {
     }
 }
 
-/// Returns `None` for a container that is gone by now.
+/// Finds the health and the incident of a container. Returns `None` if it is gone by now.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -113,7 +115,8 @@ fn of_exited(
     if record.data.stopped.contains(key) {
         return Ok((Health::Down, Some(IncidentKind::StoppedForData)));
     }
-    // renew owes a start in place of a container that it was about to replace.
+    // If renew was about to replace this container, it still has to start a successor. The compose
+    // service then counts as down, not as stopped or finished.
     let is_replaced = record.attempt(key).is_some_and(|it| it.before.contains(&seen.id.0));
     Ok(if was_stopped(clients, seen, &record.stopped)? {
         let tool = StopTool::of(&seen.labels);
@@ -145,7 +148,8 @@ fn is_done(exited: &Inspected) -> bool {
     exited.exit_code == 0 && !is_lasting && !is_server(exited)
 }
 
-/// A worker that exits by design and is started again does not crash.
+/// Returns true if a container has just crashed or is in a crash loop. A worker that exits by
+/// design and is started again does not count.
 fn is_crashing(
     clients: &Clients<'_>,
     record: &Record,

@@ -1,5 +1,10 @@
-//! `image_min_age`: keeps track of moving tags, and finds the compose services that keep their
-//! present image until the new one is old enough. Asks no registry.
+//! `image_min_age`: finds the compose services that keep their image until the new one is old
+//! enough.
+//!
+//! With a minimum age of three days, `db` follows a moved `postgres:17` only once the tag has kept
+//! the same digest for that long, so a release that is withdrawn in time never runs here. Each
+//! observation notes in the record (the service's state file) since when renew has seen that
+//! digest. This file asks no registry itself.
 
 use std::collections::BTreeMap;
 
@@ -51,8 +56,8 @@ impl<'a> Aging<'a> {
         Aging(all)
     }
 
-    /// The time at which the latest wait for a tag has ended. An earlier answer of the registry
-    /// would miss a release that was withdrawn at the last moment.
+    /// The time at which the latest wait for a tag has ended. The registry has to be asked after
+    /// that time, since an older answer would miss a release that was withdrawn at the last moment.
     pub fn wait_ended_at(
         &self,
         reference: &str,
@@ -64,8 +69,8 @@ impl<'a> Aging<'a> {
         users.map(|it| seen.aged_at(it.declared.policy.image_min_age)).filter(|at| *at <= now).max()
     }
 
-    /// Brings the observed tags of the `record` up to date, and enters into the `images` which
-    /// compose services keep theirs.
+    /// Updates what the `record` has seen of each tag, and enters into `images` which compose
+    /// services keep their present image.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -115,6 +120,7 @@ impl<'a> Aging<'a> {
             }
             record.images.tags.extend(seen.map(|seen| (reference.to_owned(), seen)));
         }
+        // An update that is old enough itself still waits for those of its dependencies.
         for (reference, key, id) in ready {
             if let Some((at, fact)) =
                 dependencies_aged_at(stacks, key, images).zip(images.get_mut(reference))
@@ -130,8 +136,8 @@ impl<'a> Aging<'a> {
     }
 }
 
-/// The time at which the last new image of a compose service's dependencies is old enough. Until then
-/// its own would run beside a version that the registry never offered with it.
+/// The time at which the last new image among a compose service's dependencies is old enough. Until
+/// then its own new image would run beside a version that the registry never offered with it.
 fn dependencies_aged_at(
     stacks: &Stacks,
     key: &ServiceKey,
@@ -147,8 +153,9 @@ fn dependencies_aged_at(
 }
 
 impl User<'_> {
-    /// The image that it has for a reference. There is none to wait on if git has changed the
-    /// reference or the platform, or if the local image comes from no registry.
+    /// The id of the image that this compose service has for a reference, and could keep. There is
+    /// none if git has changed the reference or the platform, or if the local image comes from no
+    /// registry.
     fn present_image(
         &self,
         clients: &Clients<'_>,
@@ -157,7 +164,7 @@ impl User<'_> {
         containers: &[ContainerFact],
         record: &Record,
     ) -> Result<Option<String>, Problem> {
-        // A new name gets no younger image than the other users of its tag.
+        // A compose service that is new gets no younger image than the other users of its tag.
         let of_tag =
             || record.services().map(|(_, past)| past).find(|past| past.image == reference);
         let past = record.service(&self.key).or_else(of_tag).filter(|_| !fact.digests.is_empty());
@@ -170,7 +177,7 @@ impl User<'_> {
         present_image(clients, (&self.key, self.declared), past, fact, containers)
     }
 
-    /// Decides if it keeps its `present` image.
+    /// Decides if this compose service keeps its `present` image, and until when.
     fn keeps(
         &self,
         clients: &Clients<'_>,

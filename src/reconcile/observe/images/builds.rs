@@ -1,4 +1,9 @@
-//! Compares built images with their sources, and chooses the image that each reference is to name.
+//! Compares built images with their sources, so that the planner knows which builds are due.
+//!
+//! The record (the service's state file) notes for each build its *recipe* (the `build:` section,
+//! the contexts and the Dockerfile) and its base images. A commit to `web/Dockerfile` or a moved
+//! base tag makes the image of `web` due, and a revert finds the earlier image again. Nothing is
+//! built here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +64,8 @@ pub(in crate::reconcile::observe) fn compare(
     Ok(())
 }
 
-/// Lets each reference that renew builds stand for the image of the target, once that is built.
+/// Lets each reference that renew builds stand for the image that fits the wanted sources, once
+/// that image is built. The engine's tag moves only when the image is deployed.
 pub(in crate::reconcile::observe) fn stage(
     sources: &Sources<'_>,
     desired: &Desired,
@@ -108,7 +114,8 @@ fn wanted_bases(
     bases
 }
 
-/// Compares the image that a reference names with the recipe. Base images are the operator's care.
+/// For an image that the operator builds: compares its recorded sources with the `recipe`. Base
+/// images are the operator's care.
 fn built_by_hand(
     recipe: &Recipe,
     record: &Record,
@@ -129,7 +136,8 @@ fn built_by_renew(
 ) -> Result<BuildFact, Problem> {
     let mut all = record.images.built.get(reference).into_iter().flatten();
     let found = all.rfind(|built| changes(source.recipe, bases, built).is_empty());
-    // Of two recipes for one name, one is always due.
+    // If a rival compose service has another recipe for the same name, the build always counts as
+    // due.
     let image_id = found.filter(|_| source.rival.is_none()).map(|built| built.id.clone());
     let is_here = match image_id.as_deref().map(Reference::parse) {
         Some(Ok(id)) => image_id == image.local_id || clients.observed_image(&id)?.is_some(),

@@ -1,4 +1,6 @@
-//! Questions about the images that this host has. Changes nothing.
+//! Small questions about the images that this host has: which id a reference names, whether an
+//! image is still there, and whether it suits a platform. Observing, pulling and building share
+//! them, since a tag may move and a prune may remove an image at any time. Changes nothing.
 
 use crate::clients::Clients;
 use crate::decide::version::Claims;
@@ -29,8 +31,9 @@ pub fn local_id(clients: &Clients<'_>, reference: &str) -> Result<Option<ImageId
     Ok(clients.engine()?.image(&parse(reference)?)?.map(|image| image.id))
 }
 
-/// Returns true if a local image is made for the `platform` of a compose service. Without one any
-/// image will do, unless the compose service had one in the `past`.
+/// Returns true if a local image is made for the `platform` of a compose service. Without a
+/// `platform` any image will do, unless the compose service had one in the `past`: then the image
+/// must be made for the engine's own platform.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -1,5 +1,9 @@
-//! Tells a pulled image from one that was built or loaded here. The classic store gives only the
-//! former a registry digest; the containerd store gives one to both.
+//! Tells a pulled image from one that was built or loaded on this host.
+//!
+//! If somebody has built `shop:latest` here, it differs from the registry's image of that name, but
+//! that is no moved tag, and a pull would replace their build. Docker's classic image store gives
+//! only pulled images a registry digest. The containerd store gives one to all, so there the
+//! record, the engine and at last the registry are asked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -49,7 +53,8 @@ pub(in crate::reconcile::observe) fn of(
     }
 }
 
-/// Returns true if it is certain that no registry has an image under its tag, so that none is asked.
+/// Returns true if it is certain that an image does not come from the registry of its tag, so that
+/// the registry need not be asked.
 pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known: &Images) -> bool {
     let id = image.id.as_str();
     if image.unproven_digest().is_none() {
@@ -94,8 +99,8 @@ fn by_engine(clients: &Clients<'_>, image: &Image) -> Option<ImageOrigin> {
     origin.unwrap_or(Some(ImageOrigin::Partial))
 }
 
-/// Records the images that a registry has vouched for, since it may drop them once their tags have
-/// moved on, and those that it lacks. Forgets those that are no longer needed.
+/// Records which images a registry has confirmed as its own, since it may drop them once their tags
+/// have moved on, and which images were made here. Forgets the images that are no longer needed.
 pub(in crate::reconcile::observe) fn note(
     record: &mut Record,
     images: &BTreeMap<String, ImageFact>,
