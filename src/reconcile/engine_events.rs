@@ -1,5 +1,10 @@
-//! Listens to the engine and reports compose services that may need healing. It changes nothing:
-//! an event is only a hint, and the run that it wakes decides as every run does.
+//! Listens to the engine's events for the daemon, and reports compose services that may need
+//! healing.
+//!
+//! When `web` dies, the daemon can then run its service at once instead of at the next scheduled
+//! time. Events are collected until their project is quiet, and are put off while docker or a
+//! compose command is dealing with the container. This file changes nothing: an event is only a
+//! hint, and the run that it wakes decides as every run does.
 
 use std::collections::BTreeSet;
 use std::os::fd::AsFd;
@@ -14,7 +19,8 @@ use crate::docker::engine::{EngineSubscription, LiveEvent, State};
 use crate::problem::{Cause, Problem};
 use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
 
-/// The time after which a new listener looks at the containers once. The runs of a start go first.
+/// The time after which a new listener lists the containers once, to find faults from before it
+/// listened. The delay lets the runs at the daemon's start go first.
 const FIRST_POLL_AFTER: Duration = Duration::from_secs(60);
 
 /// The receiver of the hints.
@@ -36,8 +42,8 @@ pub fn listen_to_engine(
     listen_and_watch(clients, listener, &|| None)
 }
 
-/// The same, and calls `watch` after a minute, when a container turns unhealthy, and after the time that it
-/// returns.
+/// Like `listen_to_engine`, and also calls `watch` to poll the health checks: after the first
+/// minute, when a container turns unhealthy, and after the pause that `watch` last returned.
 pub(crate) fn listen_and_watch(
     clients: &Clients<'_>,
     listener: &FaultListener<'_>,
@@ -76,7 +82,7 @@ pub(crate) fn listen_and_watch(
     }
 }
 
-/// What the events so far ask for.
+/// The work that the events so far call for, each part with the time at which it is due.
 #[derive(Default)]
 struct Hints {
     debounce: Debounce<LiveEvent>,

@@ -1,8 +1,9 @@
-//! Watches for the outages that fail no run: a container that stays unhealthy, and a disk that fills up. It
-//! only publishes what it finds, and changes nothing.
+//! Watches for the outages that fail no run: a container that stays unhealthy, and a disk that
+//! fills up. It only publishes what it finds, and changes nothing.
 //!
-//! A pass looks when it ends, and asks the engine only if its runs have given a reason. The daemon also looks
-//! whenever the engine reports an unhealthy container, and then for as long as one is.
+//! A pass (one fetch and a run of each chosen service) checks for both when it ends, and asks the
+//! engine only if its runs have given a reason. The daemon also polls the health checks whenever
+//! the engine reports an unhealthy container, and then for as long as a container is unhealthy.
 
 mod excuses;
 mod unhealthy;
@@ -26,7 +27,8 @@ pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Dur
     poll(clients, config, &Vec::from_iter(config.here()))
 }
 
-/// Looks at the services of a pass that may have an unhealthy container, or have had one.
+/// After a pass, polls the services that may have an unhealthy container, or for which one was
+/// announced and may have recovered.
 pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Report) {
     let open = events::own_problems(config);
     let is_suspect = |run: &&ServiceReport| {
@@ -43,7 +45,8 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
     }
 }
 
-/// Looks at the disks after a pass.
+/// Checks the free disk space after a pass. The engine's image folder is kept in the state
+/// directory, so that later passes need not ask the engine for it.
 pub(super) fn disks(clients: &Clients<'_>, config: &Config, report: &Report) {
     let state = StateDir::at(&config.state_dir);
     if !state.root().exists() || state.check().is_err() {
@@ -58,7 +61,9 @@ pub(super) fn disks(clients: &Clients<'_>, config: &Config, report: &Report) {
     events::publish_disks(config, clients.clock.now(), named.or(known).as_deref());
 }
 
-/// Returns true if a run has ended before it saw containers that have had a passing check.
+/// Returns true if a run that has observed no containers may have missed an unhealthy one: its
+/// service has a health check that has passed before. A paused or skipped run does not count, and
+/// neither does one that could not use the engine.
 fn has_failed_blindly(config: &Config, run: &ServiceReport) -> bool {
     let is_of_engine =
         run.error.iter().any(|it| is_unreachable(it) || it.cause == Cause::EngineDenied);

@@ -1,4 +1,5 @@
-//! The build and pull steps of a run, and the images that its way back needs.
+//! The build and pull steps of a run, which get the images of a plan onto the host before any
+//! container stops, and the care for the old images that a rollback needs.
 
 pub mod builds;
 pub mod meanwhile;

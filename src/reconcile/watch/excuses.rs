@@ -1,4 +1,9 @@
-//! The circumstances in which an unhealthy container is to be expected, or has been told of already.
+//! Decides when an unhealthy container is not worth a notice, because it has an *excuse*.
+//!
+//! If a backup script has stopped `db`, it is no news that the health check of `web` fails. The
+//! same holds while renew deploys the service or something that `web` needs, while the engine has
+//! only just started, and if the failure has been announced already. `unhealthy` asks here before
+//! it publishes a container that stays unhealthy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +54,8 @@ impl<'a> Surroundings<'a> {
             orphans.extend(Compared::of(&state, name).unwrap_or_default().orphans);
         }
         for listed in containers {
-            // Nobody is going to start an orphan again, so its excuse would never end.
+            // Nobody is going to start an orphan (a container that git no longer declares) again,
+            // so the excuse that it gives would never end.
             let is_dropped = orphans.contains(&listed.key()) && listed.state != State::Running;
             if !is_dropped && !is_stopped_orphan(&state, listed) {
                 all.extend(clients.engine()?.inspect(&listed.id)?.map(|seen| (listed.key(), seen)));
@@ -64,8 +70,8 @@ impl<'a> Surroundings<'a> {
         Ok(Surroundings { clients, all, stops, changes, failed })
     }
 
-    /// The time at which the last excuse of an unhealthy `container` has ended; `None` while one holds. Its
-    /// `service` has this `record`.
+    /// The time at which the last excuse of an unhealthy `container` has ended, or `None` while an
+    /// excuse still holds. `service` and `record` are those that the container belongs to.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -93,7 +99,8 @@ impl<'a> Surroundings<'a> {
         let mut until = engine.started_at()?.map_or(DateTime::UNIX_EPOCH, |at| at + SETTLING);
         let thawed = thaw_times(engine, now - SETTLING, now)?;
         for (key, seen) in &self.all {
-            // One-shots come and go, and an orphan is no part of the stack.
+            // Only the lasting compose services of the stack count, and whatever else the container
+            // needs. One-shots come and go, and an orphan is no part of the stack.
             let past = record.service(key).filter(|_| key.project == container.project);
             if seen.id == container.id || !past.map_or(needed.contains(key), |it| !it.completed) {
                 continue;
@@ -103,7 +110,8 @@ impl<'a> Surroundings<'a> {
             {
                 return Ok(None);
             }
-            // A stop may have ended just now, and the check needs time to notice.
+            // The other container may have been started or unpaused just now, and the health check
+            // needs time to notice.
             let started = seen.started_at.filter(|_| seen.restart_count == 0 && seen.has_process());
             until =
                 started.into_iter().chain(thawed.get(&seen.id).copied()).fold(until, DateTime::max);
@@ -126,7 +134,8 @@ impl<'a> Surroundings<'a> {
         if !one.networks.iter().any(|own| other.networks.iter().any(|it| it.name == own.name)) {
             return false;
         }
-        // Many stacks have a `db`, and each means its own.
+        // Many stacks have a `db`, and each means its own. So a name leads to another stack only if
+        // no container of the caller's stack has it.
         let nearer = self.all.iter().filter(|(it, _)| !is_neighbour && it.project == key.project);
         let names =
             nearer.fold(HostNames::of(other), |all, (_, it)| all.without(&HostNames::of(it)));

@@ -1,4 +1,8 @@
 //! Finds the containers that were healthy and stay unhealthy, and publishes that for each service.
+//!
+//! A `web` whose health check begins to fail long after its deployment fails no run, so nobody
+//! would hear of it. It is announced after two minutes, unless its service is paused or `excuses`
+//! finds the failure to be expected. Later polls publish its recovery.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -106,7 +110,8 @@ impl Poll<'_> {
         self.next = Some(self.next.map_or(at, |next| next.min(at)));
     }
 
-    /// Returns true if the patience that began at some time is over. Otherwise it looks again then.
+    /// Returns true if `PATIENCE` has passed since `began`. If that moment is still to come, the
+    /// next poll is scheduled for it at the latest.
     fn is_overdue(&mut self, began: Option<DateTime<Utc>>) -> bool {
         let Some(due) = began.map(|began| began + PATIENCE) else { return false };
         let is_overdue = due <= self.clients.clock.now();

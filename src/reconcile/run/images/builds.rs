@@ -1,5 +1,9 @@
 //! The build step of a run: makes the images that the plan needs, one after the other, and plans
-//! again. It moves no public name to another image, and stops no container.
+//! again.
+//!
+//! With `"build": true`, a commit to `web/Dockerfile` leads here before the pull step. The image is
+//! built under a private name, and gets its public name (the `image:` of the compose file) only
+//! when it is deployed. No container stops, so a failed build leaves the old `web` running.
 
 mod one_image;
 mod rebuild;
@@ -28,10 +32,11 @@ use rebuild::Rebuild;
 
 /// The state of the build step.
 pub struct Building {
-    /// The references that remain, beginning with the present one.
+    /// The image references that remain to be built, beginning with the one in progress.
     queue: VecDeque<String>,
     present: Phase,
-    /// The lost images of the current release that remain to be built. They come first.
+    /// The images of the current release that are gone from the host, and remain to be built again.
+    /// They come first.
     rebuilds: Vec<Rebuild>,
     /// The outcome of each build so far: the id of its image, or its problem.
     results: BTreeMap<String, Result<String, Problem>>,
@@ -127,8 +132,8 @@ impl Building {
     }
 }
 
-/// Plans from the start. A build or a hook takes long, so a window, the gate and the containers may
-/// be different by now.
+/// Plans from the start. A build or a hook takes long, so the maintenance window, the consent of
+/// the peers (the gate) and the containers may be different by now.
 pub fn replan(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -146,7 +151,8 @@ pub fn replan(
     plan.ask_gate(scope)
 }
 
-/// Vetoes the builds that have become due since the build step, as when a pull moved a base image.
+/// Blocks the changes whose image has become due for a build since the build step, as when a pull
+/// moved a base image. The next run builds it.
 pub fn veto_unbuilt(scope: RunScope<'_>, plan: &mut Plan) {
     let due = plan.actions.iter().flat_map(|action| plan.builds_for(scope, action));
     for image in due.cloned().collect::<Vec<String>>() {
@@ -156,7 +162,8 @@ pub fn veto_unbuilt(scope: RunScope<'_>, plan: &mut Plan) {
     }
 }
 
-/// Makes the failure of a build its result. A wait and an interruption concern the run.
+/// Turns the failure of a build into a result for that image alone. A wait or an interruption
+/// concerns the whole run, and is passed on.
 fn outcome(step: Resumable<String>) -> Resumable<Result<String, Problem>> {
     match step {
         Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => Ok(Err(problem)),
@@ -164,7 +171,8 @@ fn outcome(step: Resumable<String>) -> Resumable<Result<String, Problem>> {
     }
 }
 
-/// Enters into a preview the builds that would be refused. Returns notes on the others.
+/// For a preview such as `renew plan`, which builds nothing: blocks the builds that a run would
+/// refuse, and returns notes on the untracked files that the builds would lack.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
     let (sources, mut notes) = (Sources::of(&plan.target.stacks, scope.service), Vec::new());
     let due: BTreeSet<String> =

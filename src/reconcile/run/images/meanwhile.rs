@@ -1,5 +1,8 @@
-//! Keeps the current release up while a run builds. That run has the lock of the service, so it
-//! starts another that only heals, whenever it sees a compose service go down.
+//! Keeps the current release up while a run builds.
+//!
+//! A build can take many minutes, and its run holds the lock of the service, so no other run could
+//! restart a `db` that crashes meanwhile. The building run therefore polls the containers, and
+//! whenever a compose service goes down it starts an inner run that only heals.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -21,7 +24,7 @@ use crate::wait::{Halt, Resumable};
 /// The time between two polls of the containers. An event of the engine brings one forward.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
-/// The time after which healing is tried again for what it has left down.
+/// The time after which healing is tried again for the containers that it has left down.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// The number of containers that each compose service lacks.
@@ -36,13 +39,13 @@ pub struct Meanwhile {
     polled_at: DateTime<Utc>,
     /// The containers that the last healing left down, on purpose or not.
     left_down: Down,
-    /// The monotonic time at which those count again.
+    /// The monotonic time from which `left_down` is a reason to heal again.
     retry_at: Duration,
 }
 
 impl Meanwhile {
-    /// Returns true if a compose service has gone down. An engine that does not answer is left to
-    /// the build.
+    /// Returns true if a compose service has gone down. An engine that does not answer is ignored
+    /// here, and left for the build to report.
     pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
         let clients = scope.cx.clients;
         if !clients.fault.swap(false, Ordering::SeqCst)

@@ -1,4 +1,9 @@
-//! The images that a rollback needs: keeps them before a run pulls or builds, and says which are gone.
+//! Protects the images that a rollback needs, and warns if one is gone.
+//!
+//! Docker's containerd store drops an image when a build takes its only tag, even while containers
+//! use it. So before a run pulls or builds, the images of the current release get a second tag. If
+//! an old image is lost anyway and no registry has it, the report says that the change cannot be
+//! undone.
 
 use crate::decide::plan::Action;
 use crate::reconcile::images::second_tags::SecondTags;
@@ -53,7 +58,8 @@ fn replace_dropped(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) {
     }
 }
 
-/// The id of a declared image that has the manifest which containers run under another `id`.
+/// The id of a declared image that is the same as the image `id` which containers run: the two ids
+/// differ, but lead to the same manifest.
 fn equal_image<'p>(plan: &'p Plan, id: &str) -> Option<&'p String> {
     let mut images = plan.observation.observed.images.values();
     images.find(|image| image.aliases.contains(id))?.local_id.as_ref()

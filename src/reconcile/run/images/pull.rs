@@ -1,4 +1,8 @@
-//! The pull step of a run. It stops no container.
+//! The pull step of a run: pulls the images that the plan needs, then observes and plans again.
+//!
+//! It comes before any container stops, so `web` keeps serving during a slow download. A pull that
+//! fails becomes a *veto*, a reason not to take a planned action, and blocks only the changes that
+//! need that image.
 
 use super::pull_jobs;
 use crate::decide::plan::{Action, Fetch};
@@ -41,7 +45,8 @@ impl Pulling {
         Ok((!jobs.is_empty()).then(|| Box::new(Pulling { wanted, jobs, pulls: None })))
     }
 
-    /// Pulls the images, then observes and plans again: a pull that changes nothing is no drift.
+    /// Pulls the images, then observes and plans again, since a pull may bring the very image that
+    /// runs already.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -57,7 +62,8 @@ impl Pulling {
         plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
         plan.pulled.extend(jobs.iter().map(|job| job.reference.clone()));
         record_pulls(scope, plan, record, wanted)?;
-        // A pull can take long, so the gate and the window may have closed meanwhile.
+        // A pull can take long, so the peers' consent (the gate) may be outdated, and the
+        // maintenance window may have closed.
         plan.gate(scope).outdate_consent();
         plan.target.check_window(scope, record)?;
         plan.observe_again(scope, record)?;
@@ -72,15 +78,16 @@ impl Pulling {
     }
 }
 
-/// Returns true if a compose service has begun to wait since the pulls, and the image of its release has
-/// to come back first.
+/// Returns true if a change was deferred after the pulls, so that its compose service is planned
+/// from its release, and the image of that release still has to be pulled.
 pub fn lacks_released_image(plan: &Plan) -> bool {
     let waiting = plan.actions.iter().filter(|action| !plan.target.follows_git(&action.key()));
     let mut jobs = waiting.filter_map(|action| pull_jobs::own(plan, action));
     jobs.any(|job| !plan.pulled.contains(&job.reference))
 }
 
-/// Vetoes the builds and pulls of a preview that are known to fail, and plans as if the others were done.
+/// For a preview, which pulls nothing: vetoes the builds and pulls that are known to fail, and
+/// plans as if the others were done.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<(), Problem> {
     let jobs = pull_jobs::of(scope, plan, &plan.actions);
     let builds =

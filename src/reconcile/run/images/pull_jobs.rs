@@ -1,5 +1,8 @@
-//! The pulls that the actions of a plan need: of their own images, and of those that compose needs
-//! beside them, as for a hook. Pulls nothing.
+//! Lists the pulls that the actions of a plan need. Pulls nothing.
+//!
+//! Besides its own image, a compose service may need *helper* images, such as that of a `pre_start`
+//! hook. They are listed too, so that a missing one shows before the old container stops. The pull
+//! step and the preview both work from this list.
 
 use crate::decide::plan::{Action, Fetch, Registry};
 use crate::docker::engine::Platform;
@@ -62,7 +65,8 @@ pub fn own(plan: &Plan, action: &Action) -> Option<PullJob> {
     };
     let fact = plan.observation.observed.images.get(image);
     let mut job = PullJob::new(image, &service.policy, fact);
-    // Only a tag that is followed can wait for its new image.
+    // If the tag is followed and has a local image, the new image is pulled under a private name,
+    // so that the tag moves only when that image is deployed.
     if let Some(fact) = fact.filter(|fact| fact.local_id.is_some())
         && service.policy.fetch.follows()
         && parse(image).is_ok_and(|reference| reference.is_moving())
@@ -73,7 +77,8 @@ pub fn own(plan: &Plan, action: &Action) -> Option<PullJob> {
     Some(job)
 }
 
-/// Finds the `actions` that lack an image beside their own. A preview expects it to be pulled.
+/// Finds the `actions` that are blocked because a helper image is missing. A preview expects such
+/// an image to be pulled.
 pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
     let mut blocked = Blocked::new();
     for action in actions {
@@ -95,7 +100,7 @@ pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> 
     blocked
 }
 
-/// The images beside its own that an action needs, and that this host is not known to have.
+/// The helper images that an action needs, and that this host is not known to have.
 fn missing_helpers(scope: RunScope<'_>, plan: &Plan, action: &Action) -> Vec<String> {
     let definition = declared(&plan.target.effective_stacks().list, &action.key());
     // No hook runs before a restart, or before a start beside a running replica.

@@ -1,5 +1,9 @@
-//! The moved tags that a run does not take, because the image is too new or cannot be pulled. Their
-//! compose services get all other changes on the image that they have. Changes no container.
+//! Handles the moved tags that a run does not take, because the image is too new or cannot be
+//! pulled.
+//!
+//! Suppose that a commit changes a variable of `web`, while its tag has moved to an image that
+//! cannot be pulled. The commit should not wait for the registry, so `web` gets all other changes
+//! on the image that it has, and the report says which update was skipped. Changes no container.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +43,8 @@ pub fn go_ahead(
     plan.revise(scope, tried)
 }
 
-/// Reports a failed pull also in a run that only creates a missing container, and so tries none.
+/// Keeps reporting an earlier failed pull in a run that only creates a missing container, and so
+/// tries no pull.
 fn keep_open(plan: &mut Plan, record: &Record) {
     for action in plan.actions.iter().filter(|action| action.step == Step::Start && !action.pull) {
         if let Some(image) = action.image.declared.as_ref().filter(|_| has_update(plan, action))
@@ -96,7 +101,8 @@ fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTim
     })
 }
 
-/// Says in the actions of a report which updates were skipped, and warns of tags that never rest.
+/// Says in the actions of a report which updates were skipped. Also warns of tags that move so
+/// often that no image of theirs reaches `image_min_age`.
 pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
     let mut restless = BTreeSet::new();

@@ -1,4 +1,9 @@
 //! Builds one image: pulls its base images, waits for the builder, and records the result.
+//!
+//! Each phase can take minutes, so `Phase::advance` returns a wait and is called again. The image
+//! is built under a private name, so that its public tag stays on the running version until the new
+//! one is deployed. The record (the service's state file) gets the sources and base images of the
+//! build, from which later runs tell whether another is due.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -46,8 +51,8 @@ pub enum Phase {
 #[derive(Default)]
 pub struct Bases {
     found: BaseImages,
-    /// The problem of one that is not here and cannot be pulled. renew may have misread the Dockerfile,
-    /// so it counts only if the builder fails too.
+    /// The problem of a base image that is not here and cannot be pulled. renew may have misread
+    /// the Dockerfile, so the problem counts only if the builder fails too.
     missing: Option<Problem>,
 }
 
@@ -71,7 +76,8 @@ impl Phase {
             }
             *self = match self {
                 Phase::NotBegun => {
-                    // A build that lacks a privilege is refused, even if an allowed neighbour uses the image.
+                    // A build that needs a privilege which its compose service lacks is refused,
+                    // even if another compose service that is allowed uses the same image.
                     let desired = &job.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
                     job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
@@ -130,8 +136,8 @@ impl BuildJob<'_> {
         source.recipe.tags.iter().map(String::as_str).chain([self.reference])
     }
 
-    /// The base images that are missing, or whose tags have moved. The builder goes by the tag, so they
-    /// get it at once.
+    /// The pulls of the base images that are missing, or whose tags have moved. The builder finds a
+    /// base by its tag, so these pulls move the local tag at once.
     fn base_pulls(&self) -> PullJobs {
         let mut jobs = PullJobs::new();
         let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return jobs };
@@ -197,8 +203,8 @@ impl BuildJob<'_> {
         Ok(bases)
     }
 
-    /// Stores the private names that the build will use. Returns that of the image, and those of
-    /// the `bases` that renew has built, which get them now.
+    /// Stores the private names that the build will use, and tags the `bases` that renew has built
+    /// with theirs. Returns the private name of the image, and those of these bases.
     fn name_privately(
         &self,
         bases: &BaseImages,
@@ -227,6 +233,8 @@ impl BuildJob<'_> {
     ) -> Result<String, Problem> {
         let (RunScope { cx, service, .. }, name) = (self.scope, &source.key.service);
         let new = built_id(cx.clients, &private_name(cx, service, self.reference), name)?;
+        // If the build has reproduced the image that the public name has, that image's id is kept,
+        // so that no container is replaced for it.
         let same = match local_id(cx.clients, self.reference)? {
             Some(public)
                 if new == public || cx.clients.engine()?.have_same_content(&new, &public)? =>

@@ -1,4 +1,9 @@
 //! Builds the image of a recorded release again from its commit, if a prune has removed it.
+//!
+//! Suppose that `web` has to be recreated from its release, as in a rollback, and no registry has
+//! its image. The build step then builds it from the same sources, which git still has, and puts
+//! the new image id into the record and the stored releases. The result may differ from the image
+//! that ran, so the run says so in a note.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -32,7 +37,8 @@ pub struct Rebuild {
     commit: Commit,
     /// Its stack at that commit.
     stacks: Stacks,
-    /// The references that remain: its own base images, and then itself.
+    /// The references that remain to be built: the base images that renew builds, and then the lost
+    /// image itself.
     queue: VecDeque<String>,
     running: Option<Build>,
     /// The monotonic time at which it was found missing.
@@ -140,7 +146,8 @@ impl Rebuild {
         Ok(self.record_result(scope, record)?)
     }
 
-    /// The base images that have other names now: its own, and those whose tags have moved since.
+    /// The base images that this build has to take under another name: those that renew builds too,
+    /// by their private names, and those whose tags have moved since, by their old digests.
     fn bases(&self, scope: RunScope<'_>, plan: &Plan, sources: &Sources<'_>, of: &str) -> OwnBases {
         let by_digest = |name: &String| {
             let now =
@@ -180,7 +187,8 @@ impl Rebuild {
     }
 }
 
-/// The private name of a second build. That of the first may keep the image of the target.
+/// The private name for a rebuild. It differs from the usual private name, which may be holding the
+/// image of git's newer version.
 fn name_of(scope: RunScope<'_>, reference: &str) -> String {
     private_name(scope.cx, scope.service, &format!("{reference} again"))
 }

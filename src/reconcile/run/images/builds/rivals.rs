@@ -1,5 +1,8 @@
-//! Refuses a build whose image name another recipe has. The name belongs to the whole host, so one of
-//! them would run the code of the other.
+//! Refuses a build if a *rival*, another compose service, builds the same image name from other
+//! sources.
+//!
+//! Image names belong to the whole host. If two stacks both build `app:latest`, one of them would
+//! run the code of the other. This is checked right before each build, and in a preview.
 
 use crate::docker::reference::is_same_name;
 use crate::problem::{Cause, Problem};
@@ -7,8 +10,9 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::Stacks;
 use crate::stacks::stack::builds::Sources;
 
-/// Looks in this service, and in those that have an image under the name. The caller has the builder, so
-/// the first of two new services has recorded its image.
+/// Fails if there is a rival in this service, or in another that has recorded a build under the
+/// name. A run calls this while it holds the builder, so of two new services the first has recorded
+/// its image by the time the second is checked.
 pub fn refuse(scope: RunScope<'_>, sources: &Sources<'_>, reference: &str) -> Result<(), Problem> {
     let (cx, Some(source)) = (scope.cx, sources.get_own(reference)) else { return Ok(()) };
     let mut others = cx.config.here().filter(|other| other.name != scope.service.name);

@@ -1,4 +1,8 @@
 //! Names the untracked files that a build by hand would have seen. Changes nothing.
+//!
+//! renew builds from the commit, so a `web/.env` that exists only in the working tree is missing
+//! from the image. A note after the build, and in a preview, tells the user of that difference.
+//! Files that `.dockerignore` excludes are not named.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
