@@ -1,5 +1,9 @@
-//! Turns the stacks of a commit into models. Compose itself resolves each stack in an export of the
-//! commit. The result lists its inputs, so that it can be cached until one of them changes.
+//! Turns the stacks of a commit into models, the JSON that `docker compose config` prints.
+//!
+//! A run needs the models of its target (the commit to deploy) before the working tree moves, so
+//! compose resolves each stack in an export, a private copy of that commit. Each result lists the
+//! files that it depends on, so that it can be cached until one of those files changes. `inputs`
+//! says how the files are found, and `reuse` decides whether a cached model is still valid.
 
 pub mod clean_copy;
 pub mod decrypt;
@@ -76,7 +80,7 @@ pub struct Revision<'a> {
     pub listing: Option<Arc<Listing>>,
     /// The services whose stacks may be resolved.
     pub services: &'a [Service],
-    /// The files that git leaves to the host.
+    /// The files that were taken out of git and stay on the host, as after `git rm --cached .env`.
     pub formerly_tracked: &'a FormerlyTracked,
 }
 
@@ -88,7 +92,7 @@ pub struct Resolver<'a> {
     compose: &'a Compose<'a>,
     temp: PathBuf,
     state_dir: PathBuf,
-    /// The formerly tracked files as they are stored, if the commit is older than the target.
+    /// The stored list of formerly tracked files. Only `of_commit` fills it, for an older commit.
     untracked_earlier: FormerlyTrackedFiles,
     /// The results so far, which may be moved to another resolver of the same commit.
     pub memory: ResolverMemory,
@@ -197,7 +201,7 @@ impl<'a> Resolver<'a> {
         &self.temp
     }
 
-    /// Takes the version of compose from an earlier result of the same executable.
+    /// Saves a `compose version` call if an `earlier` result comes from the same executable.
     pub fn reuse_version(&self, earlier: &Resolved) {
         if earlier.compose == self.compose.executable() {
             self.memory.version.get_or_init(|| earlier.compose_version.clone());
@@ -315,7 +319,7 @@ impl<'a> Resolver<'a> {
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
             env_sha256: env.sha256().map(str::to_owned),
-            // Last, because the other fields look up paths.
+            // The footprint comes last, because the other fields add looked-up paths to it.
             footprint: footprint::take(self.git, export, tree, spec, &whole),
             model,
             ..Resolved::default()
@@ -343,7 +347,7 @@ impl<'a> Resolver<'a> {
         Ok((version, output, opened))
     }
 
-    /// Traces the `unset` variables to the compose services of `model`.
+    /// Finds out which compose services of `model` use each of the `unset` variables.
     fn unset_uses(
         &self,
         spec: &StackSpec,
@@ -453,7 +457,7 @@ impl<'a> Resolver<'a> {
         scope::in_export((self.git, self.revision.commit), export, spec, env_copy)
     }
 
-    /// As [`Export::widen`].
+    /// Makes the stack depend on the whole commit, because its inputs cannot be determined.
     fn widen(&self, export: &Export) -> Result<(), Problem> {
         let here = self.git.top().join(self.git.base());
         export.widen(self.git, &|| Selection::for_services(self.revision.services, &here))
@@ -489,7 +493,7 @@ fn names_key(text: &str, key: &str) -> bool {
     text.lines().filter_map(|line| line.split('#').next()).any(|line| line.contains(key))
 }
 
-/// Returns true if the compose files have that key, and the model not.
+/// Returns true if the `text` of the compose files has `label_file`, but the model does not.
 fn hides_label_files(text: &str, model: Model<'_>) -> bool {
     names_key(text, "label_file")
         && model.services().all(|(_, service)| service["label_file"].is_null())

@@ -1,5 +1,7 @@
-//! A copy of parts of the target commit as a clone has them. Unlike the export, it has no untracked
-//! files, so it may enter an image.
+//! Copies parts of a commit into a new folder for a build, as a fresh clone has them.
+//!
+//! The export, in which compose resolves stacks, has links to the host's untracked files such as
+//! `.env`. This copy has no untracked files, so its content may enter an image.
 
 use std::collections::BTreeSet;
 use std::path::Path;

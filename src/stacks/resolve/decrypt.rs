@@ -1,4 +1,8 @@
-//! Runs `decrypt_command` on one file of the commit.
+//! Runs a service's `decrypt_command`, such as `sops -d`, on one encrypted file of the commit.
+//!
+//! This happens while a stack is resolved, for an env file that compose reads (`plain_files`) or a
+//! file that a container mounts (`encrypted_mounts`). The command runs in the export, the private
+//! copy of the commit, since the working tree may still have an older version of the file.
 
 use std::path::Path;
 
@@ -16,7 +20,8 @@ use crate::secrets;
 use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
-/// SHA-256 of the settings that decide what is decrypted, and how. Empty if nothing is.
+/// SHA-256 of the settings that decide what is decrypted, and how. It is stored with a cached
+/// model, which other settings outdate. Empty if the service has no `decrypt_command`.
 pub fn settings_hash(service: &Service) -> String {
     if service.decrypt_command.is_empty() {
         return String::new();

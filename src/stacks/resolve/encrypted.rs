@@ -1,4 +1,8 @@
-//! Names the files from which compose took values that sops has encrypted.
+//! Finds the files from which compose took values that sops has encrypted.
+//!
+//! Compose accepts `PASSWORD=ENC[...]` in an env file like any other value, so a container would
+//! get the ciphertext as its password. After a stack is resolved, each ciphertext in its model is
+//! traced back to a file, so that the error can name the file that needs decrypting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -7,8 +11,8 @@ use crate::problem::foreign::decrypt::ciphertexts;
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::{Model, values};
 
-/// The files among `texts` whose ciphertext each compose service would get. A compose service with
-/// ciphertext of unknown origin has no files.
+/// Maps each compose service that would get ciphertext to the files among `texts` which have that
+/// ciphertext. The set is empty if the origin is unknown.
 pub fn by_service(
     model: Model<'_>,
     texts: &[(PathBuf, String)],

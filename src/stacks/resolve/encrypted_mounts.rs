@@ -1,5 +1,9 @@
-//! Finds the files of sops that containers get, and with `decrypt_files` opens them into the state
-//! directory. A file there is named by its content, so each release keeps its own.
+//! Finds the files that sops has encrypted and that containers get as mounts, secrets or configs.
+//!
+//! This runs after compose has resolved a stack. With `decrypt_files`, each such file is decrypted
+//! ("opened") into the state directory, and the model notes where the plain text is. The name of
+//! that file depends on its content, so each release (deployed version) keeps its own plain text
+//! for a rollback. Without `decrypt_files` the files are only listed, for the checks of the plan.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -32,9 +36,10 @@ pub struct EncryptedMounts<'a> {
 }
 
 impl EncryptedMounts<'_> {
-    /// Enters them into a stack. Those that it has `decrypted` for compose are plain in the export.
+    /// Records the encrypted files in a `resolved` stack: with the path of the plain text if
+    /// `decrypt_files` is set, and otherwise as files that containers get as ciphertext.
     pub fn enter(&self, resolved: &mut Resolved) -> Result<(), Problem> {
-        // Only renew may name such a place.
+        // Only renew may name the path of a plain text, so any that a compose file sets is removed.
         resolved.model = opened::without(&resolved.model);
         for (name, file, usage) in self.find(resolved)? {
             if self.service.decrypt_files {
@@ -55,7 +60,7 @@ impl EncryptedMounts<'_> {
         Ok(())
     }
 
-    /// Writes the plain texts that are missing.
+    /// Writes the plain texts that the model names and the state directory lacks.
     pub fn store(&self, resolved: &Resolved) -> Result<(), Problem> {
         for (file, place) in resolved.opened.iter().filter(|(_, place)| !place.is_file()) {
             self.write(file, place, &self.plain(file)?).map_err(|cause| {
@@ -92,6 +97,7 @@ impl EncryptedMounts<'_> {
             .provide(git, &Vec::from_iter(found.iter().map(|(_, file, _)| git.top().join(file))))?;
         let mut encrypted = Vec::new();
         for (name, file, usage) in found {
+            // A file that was decrypted for compose is plain text in the export at this moment.
             if resolved.decrypted.contains(&file) || self.is_encrypted(&file)? {
                 encrypted.push((name, file, usage));
             }
@@ -99,7 +105,8 @@ impl EncryptedMounts<'_> {
         Ok(encrypted)
     }
 
-    /// Returns true for a file of sops. Fails for one that is to be opened, and too large for the export.
+    /// Returns true if sops has encrypted the file. Fails if the file is to be decrypted but is too
+    /// large for the export, the private copy of the commit in which the command runs.
     fn is_encrypted(&self, file: &str) -> Result<bool, Problem> {
         let export = self.resolver.export()?;
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
@@ -136,7 +143,8 @@ impl EncryptedMounts<'_> {
         if entry.is_some_and(|entry| entry.kind == EntryKind::Program) { 0o755 } else { 0o644 }
     }
 
-    /// Gives the file the owner and the mode that the encrypted one has in the working tree, or will get.
+    /// Writes the plain text to `place`, with the owner and the mode that the encrypted file has in
+    /// the working tree, or will get there.
     fn write(&self, file: &str, place: &Path, plain: &[u8]) -> io::Result<()> {
         let (top, state) = (self.resolver.git.top(), StateDir::at(&self.resolver.state_dir));
         let (mut mode, mut owner) = (self.mode_in_git(file), top.metadata()?);
@@ -148,7 +156,8 @@ impl EncryptedMounts<'_> {
             };
             owner = original;
         }
-        // After lost state the engine may have made both paths, as open folders.
+        // The engine creates a missing bind source as a folder that everybody can read. After a
+        // loss of the state directory, both `place` and its parent may be such folders.
         Files::OWN.create_private_dirs(&state.opened())?;
         Files::OWN.set_mode(&state.opened(), 0o700)?;
         let _ = Files::OWN.remove_dir(place);

@@ -1,5 +1,9 @@
-//! Runs `env_command` or `decrypt_command` in the export of a commit. Quotes neither of their output
-//! streams: after a failure the secrets are unknown, so they could not be hidden.
+//! Runs the commands that print a service's secrets: `env_command` and `decrypt_command`.
+//!
+//! They run before compose resolves a stack, and their working directory is in the export, a
+//! private copy of the commit. So `./secrets.sh` is the commit's version of that script. No error
+//! quotes their standard output or standard error: after a failure the secrets are unknown, so they
+//! could not be hidden.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +23,7 @@ use crate::text::dotenv::assignments;
 
 /// The exit code of env(1) and of a shell that do not find a program.
 const NOT_FOUND: i32 = 127;
-/// The resolution for that.
+/// The advice for a program that is not found.
 const INSTALL: &str = "install it, or give its path";
 
 /// The resolution for most other failures.
@@ -51,7 +55,7 @@ pub fn env_of(
 
 /// A command of the configuration that prints an env file.
 pub(super) struct EnvPrinter<'s> {
-    /// The cause of its failures, whose key is the name of its field.
+    /// The cause that the command's failures get. Its key is the name of the field in renew.json.
     pub field: Cause,
     /// The program and its arguments.
     pub words: &'s [String],
@@ -119,7 +123,9 @@ impl EnvPrinter<'_> {
     pub fn variables(&self, output: Vec<u8>) -> Result<Vec<u8>, Problem> {
         let text = String::from_utf8_lossy(&output);
         let values: Vec<String> = assignments(&text).into_iter().map(|one| one.value).collect();
-        // An encrypted file may hold only placeholders. A script whose lookups fail prints the same.
+        // Output whose values are all empty is accepted only from `decrypt_command`, since an
+        // encrypted file may hold only placeholders. From `env_command` it is an error, because a
+        // script whose lookups fail prints the same.
         let are_placeholders =
             self.field == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
         if values.iter().all(String::is_empty) && !are_placeholders {
@@ -182,7 +188,8 @@ impl EnvPrinter<'_> {
         Err(self.failure(&what, BY_HAND))
     }
 
-    /// The problem of a file that the command names, such as its key, and that renew's container lacks.
+    /// If renew runs in a container, finds a file that the command names, such as its key, and that
+    /// is not mounted into that container. Returns the problem that says so.
     fn unseen_file(&self) -> Option<Problem> {
         let values =
             self.words.iter().map(|word| word.split_once('=').map_or(&**word, |(_, it)| it));

@@ -1,5 +1,9 @@
-//! The secret env file of a service. Each run reads it once, while nothing writes to it. Compose
-//! gets the content in a private copy; the state keeps a hash of it.
+//! Reads the secret variables of a service from the `env_file` that renew.json names.
+//!
+//! Another program may rewrite that file at any time, and half a file would deploy containers with
+//! missing passwords. So each run reads it once, and waits until nothing writes to it. Compose gets
+//! that content in a private copy, and the state keeps a hash of it, by which a later run notices a
+//! change. The output of `env_command` is treated like such a file.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -222,7 +226,8 @@ fn read_when_stable(
     }
 }
 
-/// A time far in the future means that the clock was set back, not that a writer is active.
+/// Returns true if the file changed less than `QUIET` from now. A time far in the future means that
+/// the clock was set back, not that a writer is active.
 fn is_just_now(changed_ns: i64, clock: &dyn Clock) -> bool {
     let now_ns = clock.now().timestamp_nanos_opt().unwrap_or_default();
     Duration::from_nanos(now_ns.abs_diff(changed_ns)) < QUIET

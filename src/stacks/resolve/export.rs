@@ -1,6 +1,26 @@
-//! A copy of the target commit in a private folder, in which compose resolves stacks before the
-//! working tree changes. Untracked files of the working tree (`.env`, secrets) are linked in. It
-//! starts empty and grows by what stacks ask for, so that its cost is not that of the repository.
+//! The export: a private copy of the target commit, in which compose resolves stacks.
+//!
+//! renew has to know what a commit means before it changes the working tree, because running
+//! containers mount files of that tree and the commit may be broken. Compose can only read files on
+//! disk. So renew writes the commit to a temporary folder, in which compose is to find the same
+//! files as it would in the working tree after a `git pull`.
+//!
+//! Suppose that `shop/compose.yaml` includes `../common/db.yaml` and takes a password from an
+//! untracked `shop/.env`. The export gets both YAML files from the commit, and a symbolic link to
+//! the host's `.env`. It lacks the files of `wiki` until a stack asks for them, so that a large
+//! repository is not copied for each commit. All stacks of one `Resolver` share the export.
+//!
+//! An export is used in this order:
+//!
+//! 1. `make` imitates the folders around the working tree, so that a path such as `../../data`
+//!    leads to the same place. It writes the `.gitattributes` files first, since they decide how
+//!    git converts all other files.
+//! 2. `provide_stack` and `provide` add the files that a stack names.
+//! 3. `watch` observes which files compose opens, and `classify` sorts them into tracked and
+//!    untracked files. Only folders that exist by then are watched, so step 2 comes before.
+//!
+//! The resolved model is cached, so renew must learn which paths it depends on. `entry` therefore
+//! notes each lookup in the `trail`, from which `footprint` takes those paths.
 
 mod external;
 mod filtered;
@@ -36,27 +56,31 @@ use selection::{file_name, is_yaml_or_env};
 use surroundings::Surroundings;
 use trail::Trail;
 
-/// The suffix that marks an executable file in [`Export::mount_ids`].
+/// The suffix that marks an executable file in [`Export::mount_ids`]. The mode is no part of a
+/// file's object id, but `chmod +x` alone counts as a change of a mounted file.
 pub const PROGRAM: &str = crate::state::ServiceRecord::PROGRAM;
 
-/// A commit in a folder of its own.
+/// The files of a commit in a temporary folder, which is removed when this value is dropped.
 pub struct Export {
     commit: Commit,
+    /// The folder of the export that stands for `top`.
     root: PathBuf,
     surroundings: Surroundings,
+    /// The root of the real working tree.
     top: PathBuf,
     listing: Arc<Listing>,
     links: Links,
-    /// The paths of the index, which are not linked in.
+    /// The paths in git's index. They are not linked in from the working tree, where they may have
+    /// the content of another commit.
     tracked: Tracked,
-    /// The exceptions among them.
+    /// The paths that count as the host's own files even if the index has them.
     formerly_tracked: BTreeMap<PathBuf, HostContent>,
     state_dir: PathBuf,
-    /// The folders that are laid out.
+    /// The folders that exist in the export so far, with their links and untracked files.
     folders: RefCell<BTreeSet<PathBuf>>,
     /// The real paths of the untracked files that are linked in.
     untracked: RefCell<Vec<PathBuf>>,
-    /// True once it has every file that compose could read for any stack.
+    /// True once the export has every file that compose could read for any stack.
     is_wide: Cell<bool>,
     trail: Trail,
     filters: Filters,
@@ -75,9 +99,11 @@ pub struct Opened {
 }
 
 impl Export {
-    /// Begins an export of `target` below `parent`. The folder has the same name as the working
-    /// tree, because compose names a project after it, and the same neighbours. `listing` has the
-    /// files of the target, if they are known.
+    /// Creates a nearly empty export of `target` below `parent`.
+    ///
+    /// The export's folder has the same name as the working tree, because compose names a project
+    /// after its folder. It also has the same neighbours, as links. `listing` has the files of the
+    /// target, if the caller has listed them already.
     ///
     /// # Errors
     /// The repository is not trusted, git cannot read the commit, or the files cannot be written.
@@ -120,7 +146,7 @@ impl Export {
             _space: space,
         };
         export.lay_out(Path::new("")).map_err(fail)?;
-        // They decide how the other files are written.
+        // The attributes come first, because they decide which filters convert the other files.
         let attributes = |entry: &TreeEntry<'_>| file_name(entry.path) == ".gitattributes";
         export.write_more(git, &Vec::from_iter(export.listing.entries().filter(attributes)))?;
         Ok(export)
@@ -136,17 +162,17 @@ impl Export {
         &self.commit.tree
     }
 
-    /// The folders around the export.
+    /// The imitation of the host's folders around the export, which translates paths both ways.
     pub fn surroundings(&self) -> &Surroundings {
         &self.surroundings
     }
 
-    /// The lookups for the stack that is being resolved.
+    /// The paths that have been looked up for the stack that is being resolved.
     pub fn trail(&self) -> &Trail {
         &self.trail
     }
 
-    /// The files of the commit, for a poll that no stack depends on.
+    /// The files of the commit. Unlike `entry`, a lookup here makes no stack depend on the path.
     pub fn listing(&self) -> &Listing {
         &self.listing
     }
@@ -156,14 +182,18 @@ impl Export {
         self.filters.are_in_use()
     }
 
-    /// The entry of the commit at `path`. The stack that is being resolved depends on the answer.
+    /// Returns the entry of the commit at `path`, and notes the lookup in the trail. The stack that
+    /// is being resolved then depends on that path, even if the commit has nothing there.
     pub fn entry(&self, path: &str) -> Option<TreeEntry<'_>> {
         self.trail.note(path, &self.listing);
         self.listing.entry(path)
     }
 
-    /// Looks up every step of an absolute path, in the export or on the host, through the links of
-    /// both. Returns the entries of the commit on the way.
+    /// Walks an absolute path of the export or the host, and returns the entries of the commit that
+    /// it meets. Each step inside the repository is noted as a lookup.
+    ///
+    /// Where the commit has an entry, the commit decides whether that step is a link, since the
+    /// working tree may be older. At any other step the walk follows the links of the host.
     pub fn follow(&self, path: &Path) -> Vec<TreeEntry<'_>> {
         let mut met = Vec::new();
         follow_links(&self.surroundings.to_host_path(path), |step| {
@@ -203,8 +233,9 @@ impl Export {
         paths.filter_map(|path| self.listing.submodule_of(path)).map(str::to_owned).collect()
     }
 
-    /// Maps each path that passes through links of the commit to those links and to the entry of
-    /// the commit at which it ends.
+    /// Maps each of `paths` that passes through links of the commit to those links and to the entry
+    /// at which it ends. With `current -> releases/12`, the path `current/app.conf` is mapped to
+    /// `current` and `releases/12/app.conf`.
     pub fn link_chains(&self, paths: &BTreeSet<String>) -> BTreeMap<String, BTreeSet<String>> {
         let mut chains = BTreeMap::<String, BTreeSet<String>>::new();
         for path in paths {
@@ -239,8 +270,12 @@ impl Export {
         ids
     }
 
-    /// The path on the host of a file that compose may read, unless the commit alone decides about
-    /// it. The export leaves out `state_dir`, but compose by hand would read a file there.
+    /// Returns the path on the host that compose reads when it opens `file`, or `None` if only the
+    /// commit decides what is there.
+    ///
+    /// The host supplies the files outside the export, and the untracked files that are linked in.
+    /// A path in `state_dir` counts too: the export leaves that folder out, but compose by hand
+    /// would read a file there.
     pub fn host_input(&self, file: &Path, state_dir: &Path) -> Option<PathBuf> {
         let Ok(inside) = file.strip_prefix(&self.root) else {
             return Some(self.surroundings.to_host_path(file));
@@ -278,7 +313,8 @@ impl Export {
         files.map(|path| text_or_empty(&self.root.join(path), BYTES_MAX)).collect()
     }
 
-    /// Classifies the paths that the watch reported.
+    /// Sorts the paths that the watch reported into files of the commit, files of the host, and
+    /// links that lead out of the tree. Folders are dropped.
     pub fn classify(&self, opened: &BTreeSet<PathBuf>) -> Opened {
         let mut classified = Opened::default();
         for path in opened {
@@ -302,7 +338,8 @@ impl Export {
         classified
     }
 
-    /// Every YAML and env file. These count as opened when the watch fails.
+    /// Lists every YAML and env file of the commit, and those that are linked in. When the watch
+    /// fails, nothing tells which files compose has opened, so all of these count as opened.
     pub fn possible_inputs(&self) -> Opened {
         let mut opened = Opened::default();
         for entry in self.listing.entries() {
@@ -319,7 +356,7 @@ impl Export {
     }
 }
 
-/// Submodules are folders on the disk.
+/// Returns true for an entry that is a folder on disk, which includes a submodule.
 fn is_folder(entry: &TreeEntry<'_>) -> bool {
     matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule)
 }

@@ -1,4 +1,7 @@
-//! Words an error of compose for people, who know neither the export nor the copy of the env file.
+//! Rewrites an error of `docker compose config` so that a user can act on it.
+//!
+//! Compose reads temporary copies of the commit (the export) and of the env file, so its errors
+//! name paths that the user has never seen. They may also quote secret values.
 
 use std::path::PathBuf;
 
@@ -20,7 +23,8 @@ pub(super) fn explain(
     if let Some(unsupported) = export.unsupported_in(&problem.message) {
         return export.explain(&unsupported);
     }
-    // Ciphertext is no port and no path.
+    // If the error quotes ciphertext, as for an invalid port or path, the real fault is that the
+    // value was not decrypted.
     let files = encrypted::origins(&problem.message, texts);
     if !files.is_empty() {
         return encrypted::encrypted_values("the stack", &files);

@@ -1,4 +1,26 @@
-//! Takes the footprint of a resolved stack, and compares one with another tree.
+//! Records which part of a commit a resolved stack depends on. That part is the stack's footprint.
+//!
+//! Resolving a stack costs a run of `docker compose config`, so the result, the model, is cached.
+//! If the cache were keyed by the commit, every push would resolve every stack again. A key of only
+//! the files that compose has read would be wrong, because a commit can also change a model by
+//! adding a file that was missing. So a footprint has every path that was looked up for the stack,
+//! whether it was found or not.
+//!
+//! Suppose that `shop/compose.yaml` mounts the folder `shop/conf`, and that there is no
+//! `shop/.env`. A commit that edits `wiki/compose.yaml` or `shop/README.md` leaves the cached model
+//! valid. A commit that adds `shop/.env`, or edits `shop/conf/nginx.conf`, outdates the model. The
+//! folder `shop` is only on the way to these paths, so just its presence counts.
+//!
+//! There are two steps:
+//!
+//! 1. `take` runs at the very end of resolving, when all lookups are made. It collects the paths
+//!    from the export (the private copy of the commit that compose reads), and hashes what the
+//!    commit has at each path.
+//! 2. For a later commit, `reuse` calls `hash` with the same paths and the new tree. An equal hash
+//!    means that the commit does not touch the stack. This step needs neither compose nor an
+//!    export.
+//!
+//! If renew cannot tell which files compose reads, the footprint is the whole tree.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,8 +32,10 @@ use crate::key_text::KeyText;
 use crate::state::Footprint;
 use crate::sys::sha256::sha256;
 
-/// The footprint of the stack that was just resolved in the `export` of `tree`. Its containers and
-/// its builds get the `mounted` paths.
+/// Returns the footprint of the stack that was just resolved in the `export` of `tree`.
+///
+/// `mounted` has the paths that the stack's containers mount and that its builds use. These paths
+/// count with everything below them.
 pub fn take(
     git: &Git<'_>,
     export: &Export,
@@ -23,6 +47,7 @@ pub fn take(
     let footprint = Footprint {
         tree: tree.to_owned(),
         paths: trail.paths(),
+        // The empty path stands for the whole tree.
         whole: if trail.has_all() { [String::new()].into() } else { mounted.clone() },
         is_filtered: export.is_filtered(),
         env_names: trail.has_all().then(|| env_names(git, spec)),
@@ -31,9 +56,13 @@ pub fn take(
     Footprint { sha256: hash(git, &footprint, tree, export.listing()), ..footprint }
 }
 
-/// Hashes what `tree`, with this `listing`, has at the paths of a footprint. The hash is stored, so
-/// its text must not change.
+/// Hashes what `tree` has at the paths of a `footprint`. `listing` has the entries of that tree.
+///
+/// The hash is stored with the cached model, so the format of the hashed text must not change.
 pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing) -> String {
+    // Git may convert a file on checkout, and compose reads the converted file. The conversion also
+    // depends on `.git/info/attributes` and on the filter programs in git's settings. No commit has
+    // those files, so their stamps (size, times and inode) are part of the hash.
     let mut text = git::worktree::filtered::attributes_stamp(git).key_text();
     if footprint.is_filtered {
         text += &git::worktree::filtered::settings_stamps(git).key_text();
@@ -43,6 +72,8 @@ pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing)
         let (kind, oid) = match listing.entry(path).map(|entry| (entry.kind, entry.oid)) {
             None if is_whole && path.is_empty() => ("tree", tree),
             None => ("absent", ""),
+            // The id of a folder changes with every file below it. It is left out for a folder that
+            // is only on the way, or an edit to any neighbouring file would outdate the model.
             Some((EntryKind::Folder, oid)) => ("folder", if is_whole { oid } else { "" }),
             Some((EntryKind::File, oid)) => ("file", oid),
             Some((EntryKind::Program, oid)) => ("program", oid),
@@ -56,7 +87,11 @@ pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing)
     sha256(&text)
 }
 
-/// The names of possible env files beside the compose file, in the working tree.
+/// Lists the possible env files in the stack's folder of the working tree: all names that contain
+/// "env", converted to lower case.
+///
+/// A footprint has this list when the files that compose reads are unknown. An optional env file
+/// may then appear on the host without any commit, and the changed list outdates the model.
 pub fn env_names(git: &Git<'_>, spec: &StackSpec) -> BTreeSet<String> {
     let names = fs::read_dir(git.top().join(spec.folder())).into_iter().flatten().flatten();
     names

@@ -1,4 +1,8 @@
-//! Finds the files that compose reads for a stack. No single finder sees them all:
+//! Finds the files that compose reads for a stack.
+//!
+//! renew needs that list to put the files into the export (the private copy of the commit in which
+//! compose runs), and to know which changes outdate the cached model (compose's resolved output).
+//! Compose does not report these files, and no single way of finding them sees them all:
 //!
 //! | Finder | Question | What it misses |
 //! |---|---|---|

@@ -1,5 +1,9 @@
-//! `env_check_every`: the daemon keeps the output of `env_command` in memory, since secret managers
-//! count requests.
+//! Keeps the output of `env_command` in the daemon's memory for the time in `env_check_every`.
+//!
+//! Secret managers count requests, and without that setting every run of a service asks again. The
+//! command runs sooner if a run was requested (as by a webhook), a commit touches the stack or the
+//! command's files, or a sync in another process has got other secrets or has seen the command
+//! fail.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,7 +18,7 @@ use crate::sys::disk::path::normal;
 use crate::sys::sha256::sha256;
 use crate::sys::threads::mutex::locked;
 
-/// Returns the kept output if it still holds, else the result of `ask`.
+/// Returns the kept output if it is still valid. Otherwise calls `ask`, and keeps its output.
 pub(super) fn or_ask(
     service: &Service,
     resolver: &Resolver<'_>,
@@ -33,7 +37,8 @@ pub(super) fn or_ask(
         .saturating_sub(service.env_check_every)
         .max(clients.round.requested_at().unwrap_or_default());
     let kept = locked(&cache.env_outputs).get(&name).cloned();
-    // A sync of another process leaves the hash of its output with the model, or its failure in the history.
+    // A sync in another process cannot update this memory. It leaves the hash of its output with
+    // the cached model, or its failure in the history, so both are checked.
     let state = StateDir::at(&resolver.state_dir);
     let resolved_with = state.cached(&name, 0).and_then(|model| model.env_sha256);
     let error = History::read_status(&state, &name).ok().and_then(|history| history.last?.error);
@@ -59,7 +64,8 @@ pub(super) fn or_ask(
     Ok(output.text)
 }
 
-/// Forgets the output of a service if it is older than this pass. Returns true if so.
+/// Forgets the kept output of a service, unless the command has already run in this pass. Returns
+/// true if it was forgotten. A run calls this so that no change rests on secrets that may be stale.
 pub fn discard(service: &str, resolver: &Resolver<'_>, clients: &Clients<'_>) -> bool {
     let is_fresh = clients.round.asked_for_secrets.borrow().contains(service);
     let cache = clients.process_cache().filter(|_| !is_fresh);

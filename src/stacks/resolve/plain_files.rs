@@ -1,5 +1,10 @@
-//! Puts the plain text of a stack's encrypted env files into the export, for as long as compose
-//! resolves that stack. Other stacks and scripts share the export, and see the commit as it is.
+//! Puts the plain text of a stack's encrypted env files into the export, the private copy of the
+//! commit, for as long as compose resolves that stack.
+//!
+//! Compose cannot decrypt, so each file of sops is swapped for the output of `decrypt_command`.
+//! With `encrypted_env`, a file such as `.env.sops` also stands in for the `.env` beside it. Other
+//! stacks and scripts share the export and must see the commit as it is, so every swap is undone
+//! afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,7 +34,7 @@ pub struct PlainFiles<'a> {
     clients: &'a Clients<'a>,
     /// The encrypted files that compose may read, each with the problem that kept it encrypted.
     encrypted: BTreeMap<String, Option<Problem>>,
-    /// The encrypted files that stand for an `.env`, by the path of that.
+    /// The encrypted files that stand in for an `.env`, by the path of that `.env`.
     stand_ins: BTreeMap<PathBuf, String>,
     /// The files of the commit that the command names, such as a script.
     scripts: BTreeSet<String>,
@@ -64,7 +69,7 @@ impl<'a> PlainFiles<'a> {
         loop {
             let named = match plain.named_by(export, spec, env) {
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-                // Resolving the stack meets the same problem.
+                // Any other problem is ignored here, since resolving the stack meets it again.
                 named => named.unwrap_or_default(),
             };
             let n_swaps = plain.swaps.len();
@@ -160,7 +165,8 @@ impl<'a> PlainFiles<'a> {
             if let Some(file) = self.stand_in_for(export, &dotenv)? {
                 self.decrypt(export, &file)?;
                 self.stand_ins.insert(dotenv.clone(), file.clone());
-                // Through a link, compose opens the file itself, which so counts as its input.
+                // The `.env` becomes a link and not a copy. Compose then opens the tracked file
+                // itself, which is thus noticed as an input of the stack.
                 let target = export.root().join(&file);
                 return self.swap(export, &dotenv, &|place| Files::OWN.link(&target, place));
             }
@@ -206,7 +212,8 @@ impl<'a> PlainFiles<'a> {
         Ok(())
     }
 
-    /// Lets `write` replace the entry at `path`, unless that is settled already.
+    /// Lets `write` replace the entry at `path`, unless that entry has been swapped already, or its
+    /// decryption has been tried.
     fn swap(&mut self, export: &Export, path: &Path, write: &Writer<'_>) -> Result<(), Problem> {
         if self.swaps.contains_key(path) || self.encrypted.contains_key(&*path.to_string_lossy()) {
             return Ok(());
@@ -257,7 +264,7 @@ impl Swap {
 
 impl Drop for Swap {
     fn drop(&mut self) {
-        // After a failure the plain text still goes with the export, at the end of the pass.
+        // If this fails, the plain text is still removed with the export, at the end of the pass.
         let _ = Files::OWN.remove(&self.place);
         let _ = Files::OWN.rename(&self.original, &self.place);
     }

@@ -1,5 +1,8 @@
-//! Detects stacks that may have compose services in inactive profiles, which a model omits. This
-//! only saves a compose process: in doubt, compose is asked.
+//! Detects stacks that may have compose services in inactive profiles.
+//!
+//! The resolved model omits those compose services, but renew needs their names, or it would take
+//! their containers for orphans. Listing them costs another compose process, which this search of
+//! the text saves for most stacks. In doubt, compose is asked.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,9 @@
-//! Finds what a commit contributes to the images that are built from it. Builds nothing, and
-//! refuses nothing: a stack resolves even if its build would fail.
+//! Finds what a commit contributes to each image that is built from it, the image's recipe.
+//!
+//! A recipe has the git object ids of the build context and the Dockerfile, hashes of the other
+//! `build:` keys, and the names of the base images. It is made when a stack is resolved, and lets a
+//! run tell without building whether the sources of an image have changed. This module builds
+//! nothing and refuses nothing: a stack resolves even if its build would fail.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,7 +42,8 @@ pub(super) fn of_model(
         let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
         let mut draft = Draft { git, export, model, recipe };
         draft.add_settings(section, &service["platform"]);
-        // They are no part of the image, but the stack depends on whether they are encrypted.
+        // Build secrets are no part of the image, but the cached stack depends on whether they are
+        // encrypted. The lookup records that dependency, so its result is not needed.
         for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
             in_commit(git, export, secret.path.as_ref());
         }
@@ -103,7 +108,8 @@ impl Draft<'_> {
         self.recipe.parts.insert(part, sha256(&text));
     }
 
-    /// Adds a part by its object id, or else by its path.
+    /// Adds a file or folder by its object id. If the commit lacks it, only its path is hashed, and
+    /// the recipe notes that changes there go unnoticed.
     fn add_path(&mut self, part: String, path: &Path) {
         if !self.add_if_committed(&part, path) {
             self.recipe.unfollowed.push(format!("{}, which is not in git", path.display()));
@@ -118,16 +124,16 @@ impl Draft<'_> {
         true
     }
 
-    /// Adds the Dockerfile and the files that exclude parts of the context. Returns its text.
+    /// Adds the Dockerfile and the `.dockerignore` files. Returns the text of the Dockerfile.
     fn add_dockerfile(&mut self, section: Section<'_>) -> Result<String, Problem> {
         if let BuildContext::Folder(folder) = section.context() {
-            // It may be a link out of the context.
+            // The file is added on its own, since it may be a link out of the context.
             self.add_if_committed("dockerignore", &folder.join(".dockerignore"));
         }
         let Some(path) = section.dockerfile() else {
             return Ok(section.inline().unwrap_or_default());
         };
-        // The builders take this spelling too.
+        // The builders also accept `dockerfile` in lower case.
         let has_lower_case = path.ends_with("Dockerfile")
             && in_commit(self.git, self.export, &path).is_none()
             && self.add_if_committed(DOCKERFILE, &path.with_file_name("dockerfile"));

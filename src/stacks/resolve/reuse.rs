@@ -1,5 +1,10 @@
-//! Decides if a cached model holds for the target: it does while nothing that the stack read or
-//! looked for has changed. All stacks are compared with a new tree once, and one file keeps the result.
+//! Decides whether a cached model (compose's resolved output) is still valid for the commit to
+//! deploy.
+//!
+//! A model is valid while nothing that the stack read or looked for has changed. The paths of the
+//! commit among those inputs are the model's footprint. When a new commit arrives, the footprints
+//! of all stacks are compared with its tree once, and one file keeps the result. So a commit to
+//! `wiki` costs `shop` no compose process and no write.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,8 +37,9 @@ pub fn is_current(
             || unchanged(resolver, None).contains(&footprint.sha256))
 }
 
-/// The hashes of the footprints from other trees that are the same in the target. With the lock of
-/// the `repository` they are stored, so that later passes need not list the tree.
+/// Returns the hashes of the footprints that were taken in other trees and are unchanged in the
+/// resolver's commit. If the caller holds the lock of the `repository`, the hashes are stored, so
+/// that later passes need not list the tree.
 pub fn unchanged(resolver: &Resolver<'_>, repository: Option<&Lock>) -> Arc<BTreeSet<String>> {
     Arc::clone(resolver.memory.unchanged.get_or_init(|| {
         let state = StateDir::at(&resolver.state_dir);
@@ -58,7 +64,8 @@ fn compare_all(
     if earlier.peek().is_some() {
         let listing = resolver.revision.listing.clone();
         let listing = listing.map_or_else(|| git::objects::tree::shared(git, tree), Ok)?;
-        // A mounted folder keeps its id when a submodule in it can no longer be had.
+        // If a submodule is unavailable, no footprint counts as unchanged. The hash could miss the
+        // loss, because a mounted folder with that submodule in it keeps its object id.
         for one in earlier.filter(|_| listing.is_whole()) {
             if hash(git, &one, tree, &listing) == one.sha256 {
                 unchanged.footprints.insert(one.sha256);

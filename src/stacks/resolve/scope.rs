@@ -1,4 +1,6 @@
-//! The arguments with which compose reads a stack in the export.
+//! Builds the arguments with which compose reads a stack in the export, the private copy of a
+//! commit. A missing compose file or required variable file is reported here, before compose runs,
+//! in an error that names the commit.
 
 use super::export::Export;
 use super::spec::{StackSpec, env_files};

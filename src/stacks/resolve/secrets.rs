@@ -1,4 +1,8 @@
 //! Finds the secrets of env files, so that they are hidden in compose's errors and in all output.
+//!
+//! Compose quotes a value that it rejects, and fills values into the resolved model, parts of which
+//! renew shows in messages. So whenever renew reads an env file or resolves a stack, it registers
+//! the values with `crate::secrets`, which does the hiding.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,7 +23,7 @@ use crate::text::yaml::Yaml;
 /// The length limit of a variable's name. A line of a key or certificate is longer.
 const NAME_CHARS_MAX: usize = 40;
 
-/// What renew says around an error of compose.
+/// The words that renew adds to an error of compose. They are never hidden as pieces of a secret.
 const OWN_WORDS: &str = " compose cannot resolve; nothing sets; a required variable needs a value; \
                          that file is missing on this host";
 
@@ -57,7 +61,7 @@ pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &s
         .iter()
         .filter(|it| !is_compose_file(it))
         .for_each(|(_, text)| values.join(of_env_file(text)));
-    // The advice is to make that file.
+    // The path of a missing file stays readable, because the user is advised to create that file.
     let missing = missing_env_file(message).or_else(|| missing_file(message));
     if let Some(path) = missing.filter(|it| it.starts_with('/') && values.may_show(it)) {
         values.spare_place(path);
@@ -85,8 +89,9 @@ pub fn in_model(
     secrets::known_in(model)
 }
 
-/// The host paths, networks and volumes of a model, which a person may have to type. They are shown even
-/// if a variable supplies them, unless that may be a secret. Call it after [`in_model`].
+/// Lists the host paths and the names of networks, volumes and containers in a model, which a
+/// person may have to type. Messages show them even if a variable supplies them, unless its value
+/// may be a secret. Call this after [`in_model`], which registers the secrets.
 pub fn places(model: Model<'_>) -> BTreeSet<String> {
     let entries = ["networks", "volumes"].into_iter().flat_map(|section| model.section(section));
     let names = entries.filter_map(|(_, entry)| entry["name"].as_str()).map(plain);

@@ -1,5 +1,8 @@
-//! Searches the text of compose files for `x-renew`. The model has no lines, and lacks the blocks that
-//! compose drops. Pure.
+//! Finds the lines at which compose files have `x-renew`, the block with renew's own settings.
+//!
+//! Messages about a setting name its file and line, and a block without effect is reported: one
+//! that is misspelt, not at the top level, or in an included file. The resolved model has no line
+//! numbers and lacks the blocks that compose drops, so this searches the text. It reads no disk.
 
 use crate::config::stack_settings::KEY;
 use crate::state::record::settings::SettingsPlaces;
@@ -42,7 +45,7 @@ fn is_meant(key: &str) -> bool {
     key.split(['.', '=']).next().is_some_and(|first| first.eq_ignore_ascii_case(KEY))
 }
 
-/// Returns true for a line with a key at the top that is one slip away from ours.
+/// Returns true for a line with a top-level `x-` key that is one typing error away from `x-renew`.
 fn is_misspelt(line: &str) -> bool {
     line.split_once(':').is_some_and(|(key, _)| {
         let key = key.trim_end();

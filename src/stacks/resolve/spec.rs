@@ -1,4 +1,7 @@
-//! The configuration of one stack, and the hash of its inputs.
+//! Describes one stack as renew.json configures it: its compose files, profiles, project name and
+//! variable files. The arguments for compose and a part of the cache key derive from this
+//! description. `inputs` hashes all that a stack was resolved from, so that an upgrade of compose
+//! is not mistaken for a change of the stack.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -28,7 +31,7 @@ pub struct StackSpec {
 
 impl KeyText for StackSpec {
     fn key_text(&self) -> String {
-        // The stack stays the same with other variables.
+        // This text identifies the stack, which stays the same stack with other variable files.
         let StackSpec { files, profiles, project, variable_files: _ } = self;
         format!(
             "StackSpec {{ files: {}, profiles: {}, project: {} }}",

@@ -1,6 +1,10 @@
-//! Finds the values that unset variables are a part of. Compose only warns of their names, so it
-//! resolves the stack again with stand-ins for them, and the models are compared. That covers
-//! includes, templates, overrides and env files alike.
+//! Finds out which values of which compose services an unset variable is a part of.
+//!
+//! Compose turns an unset `${DB_PASSWORD}` into an empty string, and only warns of the name. renew
+//! has to know that it is `db` which would get an empty password, so that it can stop that change
+//! and let the others go ahead. So compose resolves the stack again with a stand-in, a recognisable
+//! made-up value, for each unset variable, and the two models are compared. That covers includes,
+//! templates, overrides and env files alike.
 
 pub mod forms;
 mod places;
@@ -36,8 +40,9 @@ pub(super) struct UnsetSearch<'a> {
 }
 
 impl UnsetSearch<'_> {
-    /// Lists the variables of each compose service. `labels` has all their names. One that cannot
-    /// be traced counts as a part of every definition.
+    /// Lists the unset variables of each compose service. `labels` maps the name of every unset
+    /// variable to its wording in messages. A variable that cannot be traced counts as a part of
+    /// every compose service.
     ///
     /// # Errors
     /// Fails if renew is asked to stop.
@@ -62,7 +67,8 @@ impl UnsetSearch<'_> {
         Ok(found)
     }
 
-    /// Tries all variables at once. If compose rejects that, it tries those that it is sure to take.
+    /// Tries stand-ins for all variables at once. If compose rejects them, tries a smaller set that
+    /// compose is more likely to accept. The remaining variables count for every compose service.
     fn trace<'n>(&self, mut untraced: Vec<&'n str>) -> Result<Uses<'n>, Problem> {
         let mut uses = Uses::new();
         for group in forms::guesses(&untraced, self.texts) {
@@ -93,8 +99,9 @@ impl UnsetSearch<'_> {
         }
     }
 
-    /// The model with the stand-ins. They come first, so that other env files can use them, and in
-    /// a file, because the commit chooses their names.
+    /// Resolves the stack with the stand-ins. They are passed in an env file and not in compose's
+    /// environment, because the commit chooses the names of the variables. That file comes first,
+    /// so that the other env files can use its values.
     fn resolve_with(&self, stand_ins: &StandIns<'_>) -> Result<Value, Problem> {
         let lines: Vec<String> =
             stand_ins.iter().map(|(name, it)| format!("{name}={it}")).collect();
@@ -126,7 +133,8 @@ impl UnsetSearch<'_> {
     }
 }
 
-/// Returns true if a text has a value that only a set variable brings out.
+/// Returns true if a text has a form such as `${NAME:+VALUE}`, whose value appears only when the
+/// variable is set.
 pub(super) fn has_alternative(text: &str) -> bool {
     text.split("${").skip(1).filter_map(|it| it.split('}').next()).any(|it| it.contains('+'))
 }

@@ -1,5 +1,9 @@
-//! Reads the names of unset variables from compose's warnings. A variable that only an env file uses
-//! is never named: a `$` in a password makes a variable of the rest of it.
+//! Reads the names of unset variables from compose's warnings, and chooses how messages refer to
+//! them.
+//!
+//! A variable that only an env file uses is given by file and line, never by name. In
+//! `PASSWORD=ab$cd`, compose takes `cd` for a variable, so the name would reveal a part of the
+//! password.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

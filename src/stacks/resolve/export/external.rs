@@ -1,5 +1,11 @@
-//! Checks for content that an export lacks: submodules, Git LFS files, files whose filter fails,
-//! very large files, and what a sparse checkout leaves out. A stack that needs it is refused.
+//! Refuses a stack that needs content which the export, the private copy of a commit, cannot
+//! supply.
+//!
+//! Such content is an empty submodule, a Git LFS file, a file whose checkout filter fails, a very
+//! large file, or a path that a sparse checkout leaves out. Without these checks compose could read
+//! an LFS pointer as an env file, or a container could mount an empty folder. They run while a
+//! stack is resolved, and cover only the paths that the stack uses. Mounted LFS files are fetched
+//! if possible.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,8 +36,9 @@ impl Export {
         Ok(())
     }
 
-    /// Checks mounted paths in the same way, but fetches LFS files from `remote` if git can.
-    /// Without a remote they are left for the next sync. Returns the paths that have LFS files.
+    /// Checks that containers can get the `mounted` paths, and fetches their LFS files from
+    /// `remote` if git can. Without a remote, those files are left for the next sync. Returns the
+    /// paths that have LFS files.
     ///
     /// # Errors
     /// As [`Export::check_inputs`].
@@ -71,7 +78,8 @@ impl Export {
         present.map(|entry| entry.path.to_owned()).collect()
     }
 
-    /// The problem to report. For a submodule that could not be fetched, it gives the reason.
+    /// Turns unsupported content into a problem. For a submodule that could not be fetched, the
+    /// problem says why the fetch failed.
     pub fn explain(&self, unsupported: &Unsupported) -> Problem {
         let known = match unsupported {
             Unsupported::Submodule(path) => self.listing.lacks(path).cloned(),
@@ -80,8 +88,8 @@ impl Export {
         known.unwrap_or_else(|| unsupported.problem())
     }
 
-    /// Refuses a path that leads through something that is left out: the export cannot tell where
-    /// a link there would lead.
+    /// Refuses a path that leads through an entry which the sparse checkout leaves out. That entry
+    /// may be a link, and the export cannot tell where it would lead.
     ///
     /// # Errors
     /// `outside_sparse_checkout`.
@@ -162,7 +170,8 @@ impl Export {
         Ok(found)
     }
 
-    /// The first file with a failed filter, or else empty submodule, that `text` mentions.
+    /// Finds missing content that the error `text` of compose mentions: the first file whose filter
+    /// has failed, or else the first empty submodule.
     pub fn unsupported_in(&self, text: &str) -> Option<Unsupported> {
         let place = |name: &str| self.root.join(name).display().to_string();
         if let Some(name) = self.filters.failed().iter().find(|name| text.contains(&place(name))) {

@@ -1,4 +1,9 @@
-//! Applies git's checkout filters to an export: git may store a file encrypted or re-encoded.
+//! Applies git's checkout filters to the export, the private copy of a commit that compose reads.
+//!
+//! Git may store a file encrypted (as with git-crypt) or re-encoded, and compose has to see it as a
+//! checkout would write it. The export first gets the stored bytes, and then the files that compose
+//! may read are converted. A file whose filter fails is removed and remembered, so that only the
+//! stacks which need it are refused.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +28,7 @@ pub(super) struct Filters {
     listing: Arc<Listing>,
     /// True once attributes were found that may change files on checkout.
     in_use: Cell<bool>,
-    /// The files that were offered to their filter, if they have one.
+    /// The files that git has been asked to convert, whether they have a filter or not.
     done: RefCell<BTreeSet<String>>,
     failed: RefCell<BTreeSet<String>>,
 }
@@ -46,7 +51,8 @@ impl Filters {
         self.failed.borrow()
     }
 
-    /// Filters those of the written `files` whose names suggest that compose reads them.
+    /// Converts the freshly written `files` that compose probably reads: YAML files, env files, and
+    /// files whose names occur in an exported YAML file.
     pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
         if !git::worktree::filtered::may_filter(git, &attributes) {
@@ -60,8 +66,8 @@ impl Filters {
         self.apply_to(git, &inputs).map(drop)
     }
 
-    /// Filters written files, each only once, and removes one whose filter fails. Returns true if
-    /// any had a filter.
+    /// Converts files of the export, each only once, and removes a file whose filter fails. Returns
+    /// true if any of the files had a filter.
     pub(super) fn apply_to(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<bool, Problem> {
         let mut inputs = BTreeMap::new();
         for entry in files.iter().filter(|entry| self.in_use.get() && is_exportable(entry)) {

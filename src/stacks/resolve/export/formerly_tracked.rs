@@ -1,4 +1,23 @@
-//! The files of the index that an export shows as the host's, if its commit lacks them.
+//! Decides what an export shows for files that were taken out of git but stay on the host.
+//!
+//! An export is the private copy of a commit in which compose resolves a stack. It has the files of
+//! that commit, and links to the untracked files of the working tree. A file that git's index has
+//! and the commit lacks is normally left out, because moving to the commit would delete it.
+//!
+//! That is wrong for a formerly tracked file, which a commit has removed and ignores. Suppose that
+//! you run `git rm --cached shop/.env`, add `.env` to `.gitignore` and push. renew keeps the host's
+//! `shop/.env`, but the index may still have the file while the new commit is resolved, as it does
+//! during `renew plan`. Without the file, compose would see its variables as unset. So this module
+//! lists the files that the export treats as the host's own. They have two sources:
+//!
+//! - The files that the target, the commit to deploy, is taking out of the index.
+//! - For an export of an older commit, the stored list of formerly tracked files. Git may track
+//!   such a file again by now, and a rollback to a commit without it would give it back to the
+//!   host.
+//!
+//! The second source is entered first, so that the first wins for a path in both: a file that is
+//! leaving the index keeps its present content. The list is made just before the export, and
+//! `lay_out` consults it only for paths that the exported commit lacks.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,17 +28,24 @@ use crate::problem::Problem;
 use crate::stacks::source::formerly_tracked::FormerlyTracked;
 use crate::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
 
-/// The host's content of a formerly tracked file that the index has.
+/// Where the host's own version of a formerly tracked file is, while git's index has the path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostContent {
-    /// It is in the working tree: the file is about to leave the index, or would in a rollback.
+    /// The working tree has the host's version, so the export links to the file there. The file is
+    /// about to leave the index, or would leave it in a rollback.
     InPlace,
-    /// An earlier renew has replaced the file, and a rollback would give it this content again.
+    /// An earlier version of renew has replaced the file by git's version, and saved these bytes in
+    /// a commit. A rollback would restore them, so the export gets a file with this content.
     Saved(Vec<u8>),
 }
 
 impl HostContent {
-    /// Finds it for the files that the target untracks, and for the `earlier` ones that compose may read.
+    /// Finds the host's version of each file that the export must treat as untracked, by its path
+    /// in the repository.
+    ///
+    /// `formerly_tracked` names the files that the target untracks. `earlier` is the stored list,
+    /// which is empty in the export for the target itself. Of that list, only files that are named
+    /// like YAML or env files count, since compose may read those.
     ///
     /// # Errors
     /// When git cannot be run.
@@ -31,6 +57,7 @@ impl HostContent {
         let mut contents = BTreeMap::new();
         for (path, file) in earlier.iter().filter(|(path, _)| is_yaml_or_env(path)) {
             let saved = file.saved_in.as_ref().map(|commit| git.content_at(commit, path));
+            // Saved work expires. If the saved version is gone, a rollback keeps the present file.
             let content = saved.transpose()?.flatten();
             contents.insert(path.into(), content.map_or(HostContent::InPlace, HostContent::Saved));
         }

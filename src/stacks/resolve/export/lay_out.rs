@@ -1,6 +1,10 @@
-//! Writes the folders and files of an export: those that a stack asks for, and if that is not known,
-//! all of a small repository, and of a large one those that compose may read. Holds a few megabytes
-//! in memory at a time, whatever the repository's size.
+//! Writes the folders and files of an export, the private copy of a commit that compose reads.
+//!
+//! Normally only the files that a stack names are written, so that a large repository costs little.
+//! If renew cannot tell which files those are, it widens the export: to all files of a small
+//! repository, and to those that compose may read of a large one. Each new folder also gets links
+//! to the untracked files of the working tree, such as `.env`. Only a few megabytes are in memory
+//! at a time, whatever the repository's size.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -18,8 +22,8 @@ use crate::sys::disk::fs::text_or_empty;
 /// A number of files and their total size in bytes.
 type Limit = (usize, u64);
 
-/// Up to this size, the files in the folder of a stack are written along with its compose files.
-/// That costs less than a git process for each that turns out to be needed.
+/// Up to this size, all files in the folder of a stack are written along with its compose files.
+/// That costs less than one more git process for each file that turns out to be needed.
 const BESIDE: Limit = (100, 2 << 20);
 
 /// A repository up to this size is widened to all its files.
@@ -54,8 +58,9 @@ impl Export {
         self.write_more(git, &wanted).map(drop)
     }
 
-    /// Writes what the commit has at absolute `paths` of the export or the host, and on the way
-    /// there. The present stack depends on all of it. Returns true if anything was new.
+    /// Writes what the commit has at the absolute `paths`, of the export or the host, and on the
+    /// way there. The stack that is being resolved then depends on all these entries. Returns true
+    /// if anything new was written.
     ///
     /// # Errors
     /// As [`Export::make`].
@@ -63,8 +68,9 @@ impl Export {
         self.write_more(git, &Vec::from_iter(paths.iter().flat_map(|path| self.follow(path))))
     }
 
-    /// Has the present stack depend on the whole commit, and writes every file that compose may
-    /// read. `selection` has the names that it reads first.
+    /// Makes the stack that is being resolved depend on the whole commit, and writes every file
+    /// that compose may read. In a large repository, the search for those files starts from the
+    /// names in `selection`.
     ///
     /// # Errors
     /// As [`Export::make`], or compose may read too many files.
@@ -78,6 +84,8 @@ impl Export {
         Ok(())
     }
 
+    /// Writes all files of a small repository. Of a large one it writes the selected files, adds
+    /// the names in them to the `selection`, and repeats that until no further file matches.
     fn write_selected(&self, git: &Git<'_>, mut selection: Selection) -> Result<(), Problem> {
         let mut files: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_exportable).collect();
         if fits(&files, WHOLE) {
@@ -112,8 +120,8 @@ impl Export {
         }
     }
 
-    /// Writes the files that an error of compose names and that no finder foresaw. Returns true if
-    /// there were any.
+    /// Writes the files of the commit that an error `message` of compose names and that the export
+    /// still lacks. Returns true if there were any, in which case compose is worth another try.
     ///
     /// # Errors
     /// As [`Export::make`].
@@ -189,6 +197,8 @@ impl Export {
         Ok(())
     }
 
+    /// Links into a `folder` of the export the files of the working tree that would still be there
+    /// after a checkout of the commit, although the commit lacks them.
     fn link_untracked(&self, folder: &Path) -> io::Result<()> {
         let mut folders = vec![folder.to_path_buf()];
         while let Some(folder) = folders.pop() {

@@ -1,5 +1,10 @@
-//! Follows the symbolic links of a commit as the kernel would in the working tree. Reads the
-//! content of no file of the host.
+//! Follows the symbolic links of a commit as the kernel would in the working tree.
+//!
+//! The working tree may not have these links yet, and anybody who can push can point one at a file
+//! of the host, as in `shop/.env -> /etc/shadow`. In the export (the private copy of the commit
+//! that compose reads), a link that leaves the tree therefore leads to an empty placeholder. The
+//! stack is refused if compose tries to read through it. This module reads the content of no file
+//! of the host.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

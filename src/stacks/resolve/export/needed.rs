@@ -1,5 +1,10 @@
-//! Makes sure that compose finds the commit's version of every file that a stack names, however the
-//! name is written. Changes only the export.
+//! Makes sure that compose finds the commit's version of every file that a stack names.
+//!
+//! Compose runs in the export, a private copy of the commit. A relative path stays there, but
+//! `env_file: /srv/stacks/shop/app.env` would bypass the export and read the old content in the
+//! working tree. So would a path through a link of the host. Before compose resolves a stack, these
+//! functions write missing files and point such paths at the export. The mirror is the imitation of
+//! the host's root folder in which the export lies. Nothing outside the mirror is changed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,8 +17,8 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::{read_bounded, real};
 use crate::sys::disk::path::normal;
 
-/// Writes and filters those of the `files` in the export that were not known to be inputs.
-/// Returns true if that changed the export, so that they may name further files.
+/// Writes those of the `files` that the export lacks, and applies git's checkout filters to them.
+/// Returns true if that changed the export, in which case the new content may name further files.
 ///
 /// # Errors
 /// As [`Export::check_inputs`] and [`Export::make`].
@@ -91,7 +96,8 @@ fn has_stand_in(export: &Export, file: &Path) -> bool {
         && target.is_ok_and(|target| file_of_commit(export, &target, &export.root).is_some())
 }
 
-/// Points the `bypassed` paths at the export, where one of `files` spells them out.
+/// Rewrites the text of the exported `files`, so that each `bypassed` path that is spelled out
+/// there leads into the export.
 ///
 /// # Errors
 /// Fails if the export cannot be written.

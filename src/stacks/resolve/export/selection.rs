@@ -1,5 +1,9 @@
-//! Selects the files of a large repository that compose may read: those whose names occur in files
-//! selected earlier. Takes too many rather than too few, and writes nothing.
+//! Guesses which files of a large repository compose may read.
+//!
+//! This is the fallback for a stack whose files cannot be determined exactly, in a repository that
+//! is too large to copy whole. A file is selected if its name occurs in a file that was selected
+//! earlier: the text `env_file: conf/app.txt` selects every `app.txt`. The guess takes too many
+//! files rather than too few, and writes nothing.
 
 use std::collections::BTreeSet;
 use std::path::Path;

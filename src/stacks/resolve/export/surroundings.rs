@@ -1,5 +1,10 @@
 //! Mirrors the folders above the working tree with links, so that a relative path out of the export
-//! ends at the same file as it does from the working tree. Reads no file content.
+//! (the private copy of a commit) ends at the same file as it does from the working tree.
+//!
+//! For a tree at `/srv/stacks`, the export lies at `srv/stacks` in a temporary folder, the mirror.
+//! Every other entry of `/` and `/srv` is a link to the host's own, so `../secrets/app.env` is
+//! found. The mirror's prefix is removed again from compose's output. This module reads no file
+//! content.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -49,9 +54,10 @@ impl Surroundings {
         Ok(())
     }
 
-    /// Makes the mirror's `alias` lead to the mirror's `real`, as the host's `alias` leads to the
-    /// host's `real`. `alias` must be a normal path outside the working tree. Returns false if
-    /// that was done before.
+    /// Repeats in the mirror a link of the host that leads from `alias` to `real`, such as
+    /// `/opt/stacks -> /srv/stacks`. The mirrored alias then leads into the export, and not to the
+    /// working tree. `alias` must be a normal path outside the working tree. Returns false if the
+    /// alias was relinked before.
     ///
     /// # Errors
     /// The errors of unlink(2), mkdir(2) and symlink(2).

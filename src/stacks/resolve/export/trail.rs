@@ -1,4 +1,8 @@
 //! Notes every path of the commit that is looked up while a stack is resolved, found or not.
+//!
+//! The noted paths become the footprint of the cached model, which stays valid until a commit
+//! changes one of them. A missing path counts too, since a commit that adds `shop/.env` changes the
+//! model.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -42,7 +46,7 @@ impl Trail {
         self.has_all.get()
     }
 
-    /// The noted paths, and the attributes that may convert them.
+    /// The noted paths, and the `.gitattributes` beside each, which may make git convert a file.
     pub fn paths(&self) -> BTreeSet<String> {
         let noted = self.paths.borrow();
         let folders = noted.iter().map(|path| &path[..path.rfind('/').map_or(0, |at| at + 1)]);

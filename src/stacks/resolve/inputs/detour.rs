@@ -1,5 +1,9 @@
-//! Points the variables through which a stack reaches tracked files at the export, so that compose
-//! reads the commit and not the working tree. The model gets the host's paths back afterwards.
+//! Overrides the variables through which a stack would read tracked files from the working tree.
+//!
+//! Compose has to read the new commit, which is in a private copy, the export. With
+//! `env_file: ${PWD}/app.env` it would read the working tree instead, which still has the old file.
+//! A detour sets such variables to the matching paths of the export while the stack is resolved.
+//! The resulting model gets the host's paths back afterwards.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -29,7 +33,8 @@ impl Detour {
         !self.env_files.is_empty()
     }
 
-    /// Redirects `PWD`, and every variable whose value begins the path of a `bypassed` file.
+    /// Redirects `PWD`, and every variable whose value begins the path of a `bypassed` file, which
+    /// is a tracked file that compose would read in the working tree.
     ///
     /// # Errors
     /// Fails if no file can be written below `temp`.
@@ -50,8 +55,8 @@ impl Detour {
         if begins_one_of(&home(), bypassed) {
             self.scope.home = Some(mirror.place_text(&home().to_string_lossy()).into());
         }
-        // A file, because the commit chooses the names: in compose's environment, `LD_PRELOAD` or
-        // `DOCKER_CONFIG` would run a program of the commit.
+        // The values go into an env file, because the commit chooses the names. In compose's
+        // environment, `LD_PRELOAD` or `DOCKER_CONFIG` would run a program of the commit.
         let file = TempFile::write(temp, "paths.env", lines.as_bytes())?;
         if self.scope.env_files.is_empty() {
             // Passing any env file stops compose from reading `.env` by itself.
@@ -64,7 +69,8 @@ impl Detour {
     }
 }
 
-/// A lone `/` does not count: it is more often part of a URL than a folder.
+/// Returns true if one of `files` lies at or below `path`. A lone `/` does not count: it is more
+/// often part of a URL than a folder.
 fn begins_one_of(path: &Path, files: &BTreeSet<PathBuf>) -> bool {
     path.parent().is_some() && files.iter().any(|file| file.starts_with(path))
 }

@@ -1,6 +1,12 @@
-//! Finds the files outside the commit that compose reads for a stack. A model does not mention env
-//! files, includes and templates, so the scan follows the compose files themselves. It lets
-//! compose parse them, so that no YAML spelling is missed. Only `special` refuses a file.
+//! Finds the files that compose will read for a stack, and which of them lie outside the commit.
+//!
+//! The resolved model does not mention env files, includes and `extends` templates, so this scan
+//! follows the compose files themselves, before compose resolves the stack. Its answer tells which
+//! files to copy from the commit, and which host paths a `contained` (restricted) service reaches.
+//!
+//! The scan lets compose parse the files, so that no YAML spelling is missed. It nests their text
+//! below `x-` keys of a dummy compose file, which compose prints without opening anything that the
+//! text names. Only `special` refuses a file.
 
 mod special;
 mod texts;
@@ -22,13 +28,14 @@ use crate::sys::disk::path::normal;
 use crate::text::dotenv::assignments;
 use texts::{decode, documents, escape_dollars};
 
-/// The trust in the authors of a stack. It matters when compose cannot parse the files one by one,
-/// which usually means that they are broken.
+/// How far the authors of a stack are trusted. This matters when compose cannot parse the files one
+/// by one, which usually means that the files are broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Authors {
-    /// They may ask anything of the host. Compose gets the files and reports the error itself.
+    /// The authors may ask anything of the host. Compose gets the files and reports the error
+    /// itself.
     Trusted,
-    /// Their service is contained. Compose never gets the files.
+    /// The service is `contained`. The scan fails, so that compose never gets the unchecked files.
     Contained,
 }
 
@@ -53,7 +60,8 @@ pub struct FileScan<'a> {
     pub root: PathBuf,
     /// The folder for temporary files.
     pub temp: &'a Path,
-    /// Hears of each lead before the scan goes on, so that it can put files in place.
+    /// Is called for each path that the scan finds, before the scan looks at it, so that the caller
+    /// can put the file in place.
     pub on_lead: &'a dyn Fn(Lead<'_>),
 }
 
@@ -266,10 +274,11 @@ impl FileScan<'_> {
     }
 
     /// Records the paths that `name` may refer to, and returns those that are files. There can be
-    /// several, because versions of compose differ in the base of a relative path.
+    /// several, because versions of compose differ in the base of a relative path. `user` is the
+    /// compose service that needs the file, or empty for all.
     fn reach(&self, part: &Part, name: &str, user: &str, found: &mut NamedFiles) -> Vec<PathBuf> {
-        // Compose does not reveal the value of such a name. It counts as reaching `/`, and the
-        // scan goes on with a best guess.
+        // Compose does not reveal the values of an include's own variables. A name that uses one
+        // counts as reaching `/`, and the scan goes on with a best guess.
         let is_guess = part.has_own_variables && name.contains('$');
         let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
         let name = guess.as_deref().unwrap_or(name);

@@ -1,4 +1,9 @@
 //! Lists the files that compose read for a stack, or would have read if they existed.
+//!
+//! The resolved model is cached, and no commit tells when an untracked file such as `shop/.env` is
+//! edited or created. So after compose has run, the stamp (size, times and inode) of each such file
+//! is stored with the model. This module also collects the texts of the stack's files, in which
+//! other modules look for secrets, unset variables and `x-renew` settings.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +27,8 @@ use crate::text::dotenv::assignments;
 pub(crate) struct ScannedFiles {
     /// All of them.
     pub all: BTreeSet<PathBuf>,
-    /// Those that compose reads outside the export, even if they are mounted or tracked.
+    /// The files that compose reads outside the export, the private copy of the commit. They count
+    /// as inputs even if they are mounted or tracked.
     pub on_host: BTreeSet<PathBuf>,
 }
 
@@ -57,14 +63,16 @@ impl Resolver<'_> {
         let dotenv = self.git.top().join(spec.folder()).join(".env");
         let unmounted =
             named.iter().cloned().chain([dotenv]).filter(|path| !mounted.contains(path));
-        // Compose reads these even if they are mounted, and follows the links of the commit.
+        // Compose reads the files that the scan found even if they are mounted, and follows the
+        // links of the commit to them.
         let inside = scanned.all.iter().filter_map(|path| self.git.inside(path));
         let ends = inside.filter_map(|path| export.links().inside(path).ok());
         let targets = referenced_files::ends_of_mounts(model, "target");
         let (doubtful, read): (Vec<_>, Vec<_>) = ends
             .map(|end| self.git.top().join(end))
             .partition(|end| targets.contains(end) && !end.exists());
-        // A missing file that is also a path in a container is looked for again with each commit.
+        // A missing file whose path is also a mount target in a container gets no stamp. Instead
+        // the stack depends on the whole commit, so the file is looked for again with each commit.
         if !doubtful.is_empty() {
             export.trail().note_all();
         }

@@ -1,4 +1,5 @@
-//! Follows `include` in the text of compose files, for a stack that compose cannot resolve.
+//! Follows `include` in the text of compose files, without running compose. This serves callers
+//! that have no resolved model, as for a stack that compose cannot resolve.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -6,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::sys::disk::path::normal;
 use crate::text::yaml::Yaml;
 
-/// No more files of one stack are read.
+/// The most files that are read for one stack.
 const FILES_MAX: usize = 200;
 
 /// Reads some compose files, and then those that they include.

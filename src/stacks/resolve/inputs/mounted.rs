@@ -1,5 +1,9 @@
-//! Finds the paths of the commit that containers get: by their own names, through links of the
-//! commit, and through links of the host. Follows links, and reads no file.
+//! Finds the paths of the commit that the containers of a resolved stack mount.
+//!
+//! A change to such a path has to recreate the container, although the compose file stays the same.
+//! A mount may name the path directly, or reach it through links of the commit
+//! (`current -> releases/12`) or of the host, so the links and their destinations count too. This
+//! module follows links, and reads no file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -45,8 +49,8 @@ impl MountedPaths {
     }
 }
 
-/// The path in the tree to which a path of the host leads; empty for the root. Links are followed
-/// only until the tree is reached, since its own are those of another commit.
+/// The path in the working tree to which a path of the host leads; empty for the root. Links are
+/// followed only until the tree is reached, since the links inside may be those of another commit.
 pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
     let from_the_root = path.ancestors().collect::<Vec<_>>().into_iter().rev();
     for above in from_the_root {

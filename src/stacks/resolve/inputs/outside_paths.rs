@@ -1,4 +1,10 @@
-//! Finds the paths that the files and links of a stack lead to. Changes only the export.
+//! Scans the files of a stack, and acts on the paths that they lead to.
+//!
+//! Before compose resolves a stack, `prepare_inputs` puts every file that the stack names into the
+//! export, the private copy of the commit. An added or redirected file may name further files, so
+//! the scan repeats until nothing changes. Afterwards `with_reached` lists the host paths that a
+//! `contained` service reaches, so that they can be checked against its limits. Only the export is
+//! changed.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +29,7 @@ use crate::state::Resolved;
 use crate::sys::container::Access;
 use crate::sys::disk::fs::{real, text_or_empty};
 
-/// The most scans of one stack. Each further one follows a file that the last had to supply.
+/// The most scans of one stack. A further scan is needed whenever the last one changed the export.
 const SCANS_MAX: usize = 8;
 
 impl Resolver<'_> {
@@ -71,7 +77,8 @@ impl Resolver<'_> {
         scope: &Scope,
     ) -> Result<(Detour, ScannedFiles), Problem> {
         let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
-        // All stacks share the export, and for a contained one a link of the host is a host path.
+        // For a contained service, a path through a link of the host must count as a host path. All
+        // stacks share the export, so one such service turns relinking off for all of them.
         let follows_links = self.revision.services.iter().all(|one| one.contained.is_none());
         for _ in 0..SCANS_MAX {
             let files = self.checked_files(export, spec, &detour.scope)?;
@@ -120,7 +127,8 @@ impl Resolver<'_> {
         )
     }
 
-    /// Checks the files again, since with `${NAME:+PATH}` a stand-in may lead compose to another.
+    /// Checks the files again before compose runs with stand-ins, the made-up values for unset
+    /// variables. With `${NAME:+PATH}`, a stand-in may lead compose to a file that was not checked.
     pub(in crate::stacks::resolve) fn check_stand_ins(
         &self,
         spec: &StackSpec,
@@ -135,8 +143,8 @@ impl Resolver<'_> {
         Ok(())
     }
 
-    /// Runs `ask` on a scan of the export, which gets the files as the scan comes to them. A
-    /// problem names the paths of the working tree.
+    /// Runs `ask` on a scan of the export, and writes each file into the export when the scan comes
+    /// to it. A returned problem names the paths of the working tree.
     fn with_scan<T>(
         &self,
         export: &Export,

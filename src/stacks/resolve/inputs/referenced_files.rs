@@ -1,5 +1,9 @@
-//! Scans compose files for inputs that the watch misses: env files with an absolute path, deep in
-//! an untracked folder, or named by a variable. Never opens the files that it finds.
+//! Searches the lines of compose files for paths that compose may read.
+//!
+//! A cached model is outdated when one of its input files changes. renew watches with inotify which
+//! files compose opens, but that misses env files with an absolute path, deep in an untracked
+//! folder, or named by a variable. This search runs after compose and adds such paths. It may also
+//! take values that are no files, and never opens what it finds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

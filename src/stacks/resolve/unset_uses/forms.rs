@@ -1,4 +1,9 @@
-//! Guesses from the text of compose files which stand-in compose will take for a variable. Pure.
+//! Chooses a stand-in, a made-up value, for each unset variable of a stack.
+//!
+//! The stack is resolved again with the stand-ins to see where each variable ends up. Compose
+//! validates values, so a stand-in must fit its place: a number in `ports`, a path in `volumes`, an
+//! IP address in `extra_hosts`. The form is guessed from the text of the compose files. This module
+//! reads no disk.
 
 use std::path::PathBuf;
 
@@ -31,7 +36,8 @@ const NAMING: [&str; 8] = [
     "pull_policy",
 ];
 
-/// What a place takes, from the least demanding to the most.
+/// The kind of stand-in that a place accepts, from the least demanding place to the most. `Nothing`
+/// is for a place at which no made-up value works.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Form {
     Path,
@@ -40,7 +46,8 @@ enum Form {
     Nothing,
 }
 
-/// The likeliest stand-ins for all `names`, and then more careful ones for fewer.
+/// Returns up to two sets of stand-ins to try in turn: the likeliest ones for as many `names` as
+/// possible, and then more careful ones for fewer names.
 pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
     let files: Vec<Yaml> = texts
         .iter()
@@ -62,7 +69,7 @@ pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec
         };
         let form = files.iter().flat_map(Yaml::scalars).filter_map(|it| form_at(it, name)).max();
         likely.extend(stand_in(form.unwrap_or(Form::Path)));
-        // One that no compose file has comes through an env file, and may well be a port.
+        // A variable that no compose file mentions is used by an env file, and may well be a port.
         careful.extend(
             form.map_or(Some(Form::Number), |it| (it == Form::Path).then_some(it))
                 .and_then(stand_in),
@@ -74,7 +81,8 @@ pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec
     both
 }
 
-/// The form that a value needs of a variable, if it has that.
+/// The form of stand-in that a YAML value needs for the variable `name`, or `None` if the value
+/// does not use that variable.
 fn form_at(Scalar { keys, value, .. }: &Scalar, name: &str) -> Option<Form> {
     let mut uses =
         value.match_indices(name).map(|(at, _)| (&value[..at], &value[at + name.len()..]));

@@ -1,4 +1,9 @@
-//! Compares a definition in which variables are blank with one in which they have stand-ins. Pure.
+//! Finds where unset variables end up in the definition of a compose service.
+//!
+//! It compares two resolved versions: `blank`, in which the variables are empty, and `filled`, in
+//! which each has a stand-in, a recognisable made-up value. A place is vital if it is a mount path,
+//! a password or a secret, for which renew refuses even the first start of a container. This module
+//! reads no disk.
 
 use serde_json::Value;
 
@@ -54,8 +59,11 @@ pub(super) fn find<'n>(
     found
 }
 
-/// Finds the stand-ins in one value. If the rest of it differs too, a stand-in has replaced a
-/// default. Among several stand-ins it is unknown which did, so all count.
+/// Finds the stand-ins in one value.
+///
+/// If the rest of the value differs too, a stand-in has replaced a default, as in `${NAME:-x}`, and
+/// that variable leaves no blank. With several stand-ins it is unknown which of them replaced a
+/// default, so all count.
 fn in_value<'n>(
     pointer: &str,
     blank: &str,
@@ -102,8 +110,8 @@ fn is_mount_path(pointer: &str) -> bool {
         || pointer.starts_with("/configs/") && pointer.ends_with("/file")
 }
 
-/// Returns true for a secret of compose, and for a key whose name says that its value is one. Of a label
-/// only the last part counts: the others may name a router `auth`.
+/// Returns true for a secret of compose, and for a key whose name says that its value is secret. Of
+/// a label only the last part counts, since an earlier part may be a router that is named `auth`.
 fn is_secret_place(pointer: &str) -> bool {
     let ends_part = |c| c == '/' || c == '.' && pointer.contains("/labels/");
     pointer.starts_with("/secrets/") || pointer.rsplit(ends_part).next().is_some_and(names_secret)

@@ -1,4 +1,6 @@
-//! Prepares YAML text for nesting below a key of another document. Does not parse the YAML.
+//! Prepares YAML text for nesting below a key of another document. The file scan nests compose
+//! files in this way, so that compose parses them without opening the files that they name. This
+//! module does not parse the YAML.
 
 /// The line breaks of YAML (yaml.org/spec/1.1, b-char).
 const BREAKS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
