@@ -1,4 +1,10 @@
-//! Queries on compose's resolved model: definitions, mounts and dependencies of its services.
+//! Queries on a model, which is a stack as `docker compose config --format json` prints it: merged,
+//! and with its variables filled in.
+//!
+//! The planner and the checks learn from these queries what git declares. The central one is the
+//! definition of a compose service: its own keys plus the networks, volumes, configs and secrets
+//! that it refers to. A changed definition means that the container has to be recreated. In this
+//! module and below, "service" means a compose service.
 //!
 //! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
@@ -282,8 +288,9 @@ impl<'m> Model<'m> {
         self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
 
-    /// Classifies a service. It is a one-shot if another waits for its completion, or if it has no
-    /// permanent restart policy, no health check and no ports.
+    /// Tells a one-shot, which does a job and exits, from a service that keeps running. A service
+    /// is a one-shot if another waits for its completion, or if it has no permanent restart policy,
+    /// no health check and no ports.
     pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
         let awaited = self.services().any(|(_, other)| {
             other["depends_on"][name]["condition"] == "service_completed_successfully"

@@ -1,4 +1,8 @@
-//! The `build:` section of a compose service.
+//! Reads the `build:` section of a resolved compose service: its contexts, Dockerfile and
+//! arguments.
+//!
+//! To tell whether an image has to be built again, renew keeps a hash or git object id for each
+//! input of the build. Such an input is called a part, and the constants here name the parts.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,8 +42,9 @@ pub enum BuildContext {
 }
 
 impl<'m> Section<'m> {
-    /// The section of a compose service, unless its image is pulled all the same. That takes an
-    /// image name and an explicit `pull_policy` that pulls.
+    /// Returns the `build:` section of a compose service, unless the image is pulled in spite of
+    /// it. That is so if the compose service has an image name and an explicit `pull_policy` that
+    /// pulls.
     pub fn of(service: &'m Value) -> Option<Section<'m>> {
         let policy = service["pull_policy"].as_str().unwrap_or_default();
         let is_pulled = service["image"].is_string() && !["", "never", "build"].contains(&policy);

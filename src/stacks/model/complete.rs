@@ -1,4 +1,8 @@
-//! Makes a whole model of the JSON that compose prints. Runs compose again for what that lacks.
+//! Completes the JSON that `docker compose config` prints, right after a stack is resolved.
+//!
+//! That JSON lacks the top-level `models` and the values of the variables behind configs and
+//! secrets. renew needs both to notice a change and to create containers from the JSON alone, so it
+//! runs compose again for them if the stack uses any.
 
 use std::path::Path;
 use std::time::Duration;

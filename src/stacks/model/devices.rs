@@ -1,4 +1,5 @@
-//! The devices that a compose service asks for.
+//! Lists the devices that a compose service asks for, so that checks can find a missing device or
+//! driver before the old container is removed.
 
 use serde_json::Value;
 
@@ -12,7 +13,8 @@ pub fn device_sources(declared: &Value) -> impl Iterator<Item = String> {
     })
 }
 
-/// Those that are names of the container device interface (CDI), as in `nvidia.com/gpu=all`.
+/// Lists the entries of `devices` that are names of the container device interface (CDI), as in
+/// `nvidia.com/gpu=all`.
 pub fn named_devices(declared: &Value) -> impl Iterator<Item = String> {
     device_sources(declared).filter(|name| !name.starts_with('/') && name.contains('='))
 }

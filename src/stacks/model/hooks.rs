@@ -1,12 +1,17 @@
-//! Compose's lifecycle hooks, and the model with which it runs them for an existing container.
+//! Handles the lifecycle hooks of a compose service, such as `pre_start` and `post_start`.
+//!
+//! The engine knows nothing of hooks, so renew needs `compose start` to start an existing container
+//! that has some. That command has no `--no-deps`, and so `model_of_one` builds a compose file with
+//! just that one compose service. `inherit` cleans the hooks after a stack is resolved.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-/// The keys that a model of one service lacks. The first three name other services or models, and matter only
-/// when its container is created. A failure of `pre_stop` would prevent a restart, and is likely in a container
-/// that has lost its network.
+/// The keys that `model_of_one` leaves out. The first three name other services or models, and
+/// matter only when the container is created. `pre_start` is replaced by the caller's hooks. A
+/// failure of `pre_stop` would prevent a restart, and is likely in a container that has lost its
+/// network.
 const LEFT_OUT: [&str; 5] = ["links", "volumes_from", "models", "pre_start", "pre_stop"];
 
 /// The name of one container of each compose service of a project.
@@ -22,9 +27,11 @@ pub fn pre_start(service: &Value) -> &[Value] {
     service["pre_start"].as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Takes out of the hooks of a service what compose has copied into them: its `image`, and from compose 5.6
-/// on most of its other keys. Compose copies them again whenever it reads the model, so the hooks follow
-/// the service to another image, another network or a decrypted value.
+/// Removes from the `pre_start` hooks what compose has copied into them from their service: the
+/// `image`, and from compose 5.6 on most of the other keys.
+///
+/// Compose copies these keys again whenever it reads the model. Without the copies, the hooks
+/// therefore follow the service to another image, another network or a decrypted value.
 pub fn inherit(service: &mut Value, image: &str) {
     if pre_start(service).is_empty() {
         return;
@@ -52,9 +59,12 @@ pub fn pre_start_mut(service: &mut Value) -> impl Iterator<Item = &mut Map<Strin
     hooks.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Makes a model of the one service `name` from its definition, with only these `hooks` as its `pre_start`.
-/// `image` is that of its container, which a hook runs by default. `containers` has a container for each
-/// other compose service, and takes its place wherever a namespace or volumes are shared.
+/// Makes a model that has only the compose service `name`, from its `definition` and with only
+/// these `hooks` as its `pre_start`.
+///
+/// `image` is the image of its container, which a hook runs by default. `containers` names a
+/// container for each other compose service. Wherever a namespace or volumes are shared, that
+/// container replaces the reference to the compose service, which the model lacks.
 pub fn model_of_one(
     name: &str,
     definition: &Value,

@@ -1,9 +1,11 @@
-//! Compares a definition with the settings that the engine shows of a container. Pure.
+//! Tells whether a container matches a definition (the resolved settings of one compose service),
+//! by comparing it with what the engine shows of the container. Reads no disk.
 //!
-//! The hash with which compose labels a container differs from one version of compose to the next, even
-//! for the same files. The settings that they give the engine do not, so those decide about a container
-//! of another version. Each key is turned into a set of words, once from the definition and once from the
-//! container (docker/compose `pkg/compose/create.go`).
+//! Compose labels each container with a hash of its settings, but that hash differs from one
+//! version of compose to the next, even for the same files. The settings that compose gives the
+//! engine do not, so they decide about a container that another version has created. Each key is
+//! turned into a set of strings ("words"), once from the definition and once from the container
+//! (docker/compose `pkg/compose/create.go`). `RULES` says how each key is compared.
 
 mod attachments;
 mod limits;
@@ -22,19 +24,21 @@ use sides::{Sides, entries, words};
 /// The way in which a key is compared.
 #[derive(Clone, Copy)]
 enum Rule {
-    /// It equals this field of the `HostConfig`.
+    /// The key's value equals this field of the container's `HostConfig`.
     Host(&'static str),
-    /// The same, but without the key the engine has a default of its own.
+    /// Like `Host`, but only if the key is set, since the engine otherwise has a default of its
+    /// own.
     HostIfSet(&'static str),
-    /// The same, unless the kernel lacks the ability that the second name stands for in `docker info`.
+    /// Like `Host`, unless the kernel lacks the ability that the second name stands for in
+    /// `docker info`.
     HostIfAble(&'static str, &'static str),
-    /// It equals this field of the `Config`.
+    /// The key's value equals this field of the container's `Config`.
     Config(&'static str),
-    /// The same, but without the key the image fills the field.
+    /// Like `Config`, but if the key is not set, the field must have the image's value.
     Inherited(&'static str),
-    /// This function tells.
+    /// This function returns true if the container agrees with the definition.
     By(fn(&Sides<'_>) -> bool),
-    /// The rules of other keys cover it, or `observe::read_back` does.
+    /// The key needs no comparison here: the rules of other keys or `observe::read_back` cover it.
     Covered,
 }
 
@@ -106,7 +110,8 @@ pub fn is_comparable(service: &Value) -> bool {
     service["use_api_socket"].is_null() && service["models"].is_null()
 }
 
-/// The keys in which a container differs from a `definition`. A key that neither list knows is among them.
+/// Lists the keys in which a container differs from a `definition`. A key that is in neither
+/// `RULES` nor `NOT_COMPARED` counts as a difference.
 pub fn differences(definition: &Value, shown: &Shown) -> BTreeSet<String> {
     let definition: Value =
         serde_json::from_str(&plain(&definition.to_string())).unwrap_or_default();

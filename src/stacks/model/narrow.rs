@@ -1,4 +1,8 @@
-//! The part of a model that compose needs to create some of its services.
+//! Finds out how much of a stack is needed to create or start only some of its compose services.
+//!
+//! renew changes compose services selectively, but compose creates or requires every network and
+//! volume that it is given. A missing external network that only `db` uses would thus block a
+//! change to `web`, unless the model (the resolved stack) is narrowed to what `web` uses.
 
 use std::collections::BTreeSet;
 

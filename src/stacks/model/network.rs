@@ -1,4 +1,5 @@
-//! The addresses, ports and host names in a model.
+//! Reads the addresses, ports and host names of compose services from a resolved stack. The checks
+//! before a change use them to find conflicts, and verification to find out what must be reachable.
 
 pub mod addresses;
 pub mod hosts;

@@ -1,4 +1,9 @@
 //! Finds what keeps two versions of a compose service from running side by side. Reads no disk.
+//!
+//! With `"update_order": "start_first"`, the old container serves until the new one is verified.
+//! That overlap is impossible or unsafe if, for example, both would publish port 80 or write to one
+//! volume. The change then stops the old container first, and `StopsFirst` gives the user the
+//! reason.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -172,7 +177,8 @@ fn has_health_check(declared: &Value, image: Option<&Image>) -> bool {
     }
 }
 
-/// Finds a name in the health check that both versions have.
+/// Finds a host name that the health check calls and that both versions have. The old container
+/// could answer such a call, and a broken new container would pass as healthy.
 fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<StopsFirst> {
     let mut words: Vec<&str> =
         entries(&declared["healthcheck"]["test"]).filter_map(Value::as_str).collect();
@@ -187,7 +193,7 @@ fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<
             .replace(&format!("${{{variable}}}"), value)
             .replace(&format!("${variable}"), value);
     }
-    // Its `hostname` leads to the container itself.
+    // The `hostname` is harmless, since inside a container it leads to that container itself.
     let aliases = hosts::aliases(declared).filter(|alias| declared["hostname"] != *alias);
     let mut shared = [name].into_iter().chain(declared["container_name"].as_str()).chain(aliases);
     shared
@@ -195,7 +201,8 @@ fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<
         .map(|host| StopsFirst::CheckByName(host.to_owned()))
 }
 
-/// Warns of the compose services that are recreated with one that starts first.
+/// Warns of each compose service that depends on `name` with `restart: true`. It is recreated after
+/// each overlap, so requests through it fail in spite of `start_first`.
 pub(crate) fn restarted_with(model: Model<'_>, name: &str) -> Vec<Problem> {
     let restarted = model.services().filter(|(_, it)| it["depends_on"][name]["restart"] == true);
     let warnings = restarted.map(|(other, _)| {

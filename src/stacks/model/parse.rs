@@ -1,4 +1,6 @@
-//! Parsing of compose's output into a model with a bounded number of services.
+//! Parses the output of `docker compose config` into a model, the JSON value that describes a
+//! stack. The number of compose services is limited here, because other code compares them
+//! pairwise.
 
 use serde_json::Value;
 

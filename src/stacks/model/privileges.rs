@@ -1,7 +1,10 @@
-//! The access beyond its own container that a compose service requests in the model.
+//! Lists the access beyond its own container that a compose service requests, such as `privileged`,
+//! a host path, a device or the host's network. Each request is an `Ask`.
 //!
-//! An unknown key counts as a request for that key, so that a newer compose opens no hole. This
-//! module does not inspect the host and allows nothing.
+//! A service with `contained` in renew.json may only use what it owns or is allowed, and
+//! `stack::containment` checks these requests against those limits. An unknown key counts as a
+//! request for that key, so that a newer compose opens no hole. This module does not inspect the
+//! host and allows nothing.
 
 mod build;
 mod resources;

@@ -1,4 +1,6 @@
-//! Refusal of services with a `provider`: a program on the host creates them, and no container.
+//! Refuses a stack in which a compose service has a `provider`. A program on the host creates such
+//! a compose service, and there is no container for renew to verify. The check runs when a stack is
+//! resolved.
 
 use super::Model;
 use crate::problem::{Cause, Problem};

@@ -1,5 +1,9 @@
-//! The namespaces, volumes and restarts that a service shares with other containers. Compose leaves
-//! `service:x` and `container:x` unresolved.
+//! Lists the ties of a compose service: the namespaces, volumes and restarts that it shares with
+//! another container, its parent.
+//!
+//! With `network_mode: service:vpn`, `web` loses its network when `vpn` is recreated, so the
+//! planner has to recreate `web` too. Compose leaves `service:x` and `container:x` unresolved in
+//! its output, so they are parsed here.
 
 use serde_json::Value;
 

@@ -1,11 +1,16 @@
-//! The ways in which compose 2 prints a definition that compose 5 prints otherwise. Pure.
+//! Rewrites the definition of a compose service as compose 2 would print it. Reads no disk.
+//!
+//! Compose 2 and compose 5 print the same file differently, as with `create_host_path`. renew
+//! stores hashes of definitions, so after an upgrade of compose an unchanged definition could look
+//! changed, and an approval would lapse. Callers therefore also accept the hashes of these older
+//! spellings.
 
 use serde_json::{Value, json};
 
 /// The option of a bind that compose 2 omits if it is false, and compose 5 if it is true.
 pub const CREATE_HOST_PATH: &str = "create_host_path";
 
-/// A definition as later and as earlier versions of compose 2 print it.
+/// Returns a definition as later versions of compose 2 print it, and as earlier ones do.
 pub fn of_compose_2(definition: &Value) -> [Value; 2] {
     let mut later = definition.clone();
     for options in binds(&mut later["service"]).filter_map(|mount| mount["bind"].as_object_mut()) {

@@ -1,4 +1,5 @@
-//! The volumes, paths and files that a model gives its containers.
+//! Reads from a resolved stack the volumes, host paths and files that its containers get. renew
+//! uses them to notice changed files and to protect the data that containers write.
 
 pub mod binds;
 pub mod data;

@@ -1,4 +1,7 @@
-//! The values that a container gets from its definition, and the encrypted ones among them.
+//! Collects the values that a container gets from its compose definition, and finds those that sops
+//! has encrypted. The checks for unset variables and for values that were not decrypted both search
+//! these values, and name a place in them by a JSON pointer such as
+//! `/service/environment/PASSWORD`.
 
 use serde_json::Value;
 
@@ -25,8 +28,9 @@ pub fn below(pointer: &str, key: &str) -> String {
     format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
-/// Lists the strings of a definition that hold ciphertext of sops, with their pointers. A whole file
-/// of sops in a config or a label is left to its reader.
+/// Lists the strings of a definition that hold ciphertext of sops, with their pointers. A whole
+/// sops document outside the environment, as in a config or a label, is skipped: decrypting it is
+/// left to the program that reads it.
 pub fn encrypted(definition: &Value) -> Vec<(String, &str)> {
     let (mut found, mut open) = (Vec::new(), vec![(String::new(), definition)]);
     while let Some((pointer, value)) = open.pop() {

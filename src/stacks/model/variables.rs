@@ -1,8 +1,10 @@
-//! Configs and secrets that come from variables.
+//! Handles the configs and secrets whose content comes from a variable
+//! (`environment: DB_PASSWORD`).
 //!
-//! Compose prints only the names of these variables. [`learn`] writes a temporary file and runs
-//! compose to get the values, which become part of the definition. The values return to compose in
-//! its environment, never in a file or an argument.
+//! Compose prints only the names of these variables, so renew could neither notice a new value nor
+//! restore the old one in a rollback. [`learn`] writes a temporary file and runs compose to get the
+//! values, which become part of the compose service's definition. When `for_compose` prepares a
+//! model for compose to read, the values return in its environment, never in a file or an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

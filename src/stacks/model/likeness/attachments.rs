@@ -1,4 +1,10 @@
-//! The rules for what a container gets from outside: devices, ports, networks and names.
+//! Compares the devices, ports, networks and names of a container with those in its compose
+//! definition.
+//!
+//! These rules of `likeness` serve containers whose hash label is of no use, as when another
+//! version of compose made them. Each returns true if the two sides agree: `meant` is what the
+//! definition declares, and `had` is what the engine shows. They allow for the defaults that
+//! compose or the engine fills in.
 
 use std::net::IpAddr;
 
@@ -20,7 +26,7 @@ fn declared_device(device: &Value) -> [String; 3] {
     std::array::from_fn(|_| parts.next().unwrap_or_default().to_owned())
 }
 
-/// Versions of compose differ in whether they fill in the defaults.
+/// Spells a device with all its defaults, since versions of compose differ in filling them in.
 fn device_word([source, target, permissions]: [String; 3]) -> String {
     let target = if target.is_empty() { &source } else { &target };
     let permissions = if permissions.is_empty() { "rwm" } else { &permissions };
@@ -40,7 +46,7 @@ pub(super) fn devices(it: &Sides<'_>) -> bool {
     meant == had
 }
 
-/// GPUs, and the devices of the container device interface.
+/// Compares the GPUs, and the devices of the container device interface.
 pub(super) fn device_requests(it: &Sides<'_>) -> bool {
     let request = |driver: &Value, count: &Value, ids: &Value| match words(ids) {
         ids if ids.is_empty() => [format!("{} {}", text(driver), number(count).max(0))].into(),
@@ -73,7 +79,8 @@ fn inner_port(port: &Value) -> String {
     format!("{}/{}", port["target"], port["protocol"].as_str().unwrap_or("tcp"))
 }
 
-/// No address means all, and no port means 0, for any.
+/// Spells a port binding in one way. An empty address equals `0.0.0.0`, and an empty host port
+/// equals 0, which lets the engine choose.
 fn binding(inner: &str, host: &Value, published: &Value) -> String {
     let host = Some(address(host)).filter(|host| host != "0.0.0.0");
     format!(
@@ -84,7 +91,7 @@ fn binding(inner: &str, host: &Value, published: &Value) -> String {
     )
 }
 
-/// The image and the published ports add to those of the key.
+/// Compares `expose`. The container may also expose the ports of its image and its published ports.
 pub(super) fn exposed_ports(it: &Sides<'_>) -> bool {
     let meant = single_ports(words(&it.service["expose"]));
     let had = single_ports(names(it.config("ExposedPorts")));
@@ -93,7 +100,7 @@ pub(super) fn exposed_ports(it: &Sides<'_>) -> bool {
     meant.is_subset(&had) && had.difference(&meant).all(|port| implied.contains(port))
 }
 
-/// Versions differ in whether they expand a range, and add the protocol.
+/// Expands ranges of ports and adds the protocol, since versions differ in whether they do so.
 fn single_ports(ranges: Words) -> Words {
     let mut ports = Words::new();
     for entry in ranges {
@@ -106,7 +113,8 @@ fn single_ports(ranges: Words) -> Words {
     ports
 }
 
-/// A further network is a difference only if compose has joined it, from another definition.
+/// Compares the networks. An undeclared network is a difference only if compose has joined the
+/// container to it, which means that the container comes from another definition.
 pub(super) fn networks(it: &Sides<'_>) -> bool {
     let declared = &it.service["networks"];
     let had = &it.container["NetworkSettings"]["Networks"];
@@ -142,18 +150,21 @@ fn is_implied_alias(it: &Sides<'_>, alias: &str) -> bool {
     is_short_id(alias) || names.iter().any(|name| name == alias)
 }
 
-/// Compose creates a container in one network, and joins it to the others.
+/// Returns true if somebody other than compose has connected the container to a `network`. Compose
+/// creates a container in one network, its `NetworkMode`, and joins it to the others.
 fn is_joined_by_hand(it: &Sides<'_>, network: &str, end: &Value) -> bool {
     *it.host_config("NetworkMode") != network
         && !is_joined_by_compose(end, &own_name(it), &compose_label(it, "service"))
 }
 
-/// The resolver tries servers and domains in their order.
+/// Compares DNS servers or search domains. Their order counts, since the resolver tries them in
+/// turn.
 pub(super) fn resolver_list(it: &Sides<'_>, key: &str, field: &str) -> bool {
     addresses(&it.service[key]) == addresses(it.host_config(field))
 }
 
-/// The planner looks at which container is joined.
+/// Compares the mode of a namespace. If it joins another container, any container will do here,
+/// because the planner checks which one is joined.
 pub(super) fn namespace(it: &Sides<'_>, key: &str, field: &str) -> bool {
     let (declared, had) = (text(&it.service[key]), text(it.host_config(field)));
     let joins = |mode: &str| mode.starts_with("service:") || mode.starts_with("container:");
@@ -175,8 +186,9 @@ pub(super) fn container_name(it: &Sides<'_>) -> bool {
     it.service["container_name"].as_str().is_none_or(|name| own_name(it) == name)
 }
 
-/// Without the key, the engine takes the name of what the container joins, or else the start of an ID. That is
-/// the ID of its predecessor if another tool has copied it.
+/// Compares `hostname`. Without the key, the engine takes the name of the host or container whose
+/// namespace is joined, or else the start of a container ID. Any ID is accepted, since a container
+/// that another tool has copied has the ID of its predecessor.
 pub(super) fn hostname(it: &Sides<'_>) -> bool {
     let (declared, had) = (text(&it.service["hostname"]), text(it.config("Hostname")));
     if !declared.is_empty() {
@@ -185,14 +197,15 @@ pub(super) fn hostname(it: &Sides<'_>) -> bool {
     it.borrows("NetworkMode") || it.borrows("UTSMode") || is_short_id(&had)
 }
 
-/// A container gets the domain of the one whose network it joins.
+/// Compares `domainname`, unless the container joins the network of another and gets its domain.
 pub(super) fn domainname(it: &Sides<'_>) -> bool {
     text(it.host_config("NetworkMode")).starts_with("container:")
         || text(&it.service["domainname"]) == text(it.config("Domainname"))
 }
 
-/// Compose 5 gives the address to a network, where an older engine drops it. With a newer engine, compose
-/// before 2.32 drops it for a network without options.
+/// Compares `mac_address`, unless the address was dropped on its way to the container. Compose 5
+/// sets it on a network, where an older engine drops it. With a newer engine, compose before 2.32
+/// drops it for a network without options.
 pub(super) fn mac_address(it: &Sides<'_>) -> bool {
     let is_dropped = if it.api < API_WITH_ENDPOINT_MAC {
         text(it.config("MacAddress")).is_empty()
@@ -204,7 +217,8 @@ pub(super) fn mac_address(it: &Sides<'_>) -> bool {
     is_dropped || has_mac(it, &it.service["mac_address"])
 }
 
-/// A stopped container may show no address.
+/// Returns true if no MAC address is `meant`, or the container has it in some network. An empty
+/// address agrees too, since a stopped container may show none.
 fn has_mac(it: &Sides<'_>, meant: &Value) -> bool {
     let ends = entries(&it.container["NetworkSettings"]["Networks"]);
     let mut had = ends.map(|(_, end)| text(&end["MacAddress"]));
@@ -234,7 +248,7 @@ fn address(value: &Value) -> String {
     typed.parse::<IpAddr>().map_or(typed, |address| address.to_string())
 }
 
-/// A list of them, without repetitions.
+/// A list of IP addresses in their shortest spelling, without repetitions.
 fn addresses(list: &Value) -> Vec<String> {
     let mut seen = Words::new();
     items(list).map(address).filter(|one| seen.insert(one.clone())).collect()

@@ -1,7 +1,9 @@
-//! The rules for the limits of a container.
+//! Compares the resource limits of a container with those in its compose definition. Each of these
+//! rules of `likeness` returns true if the two agree.
 //!
 //! The engine discards a limit that its kernel lacks, as that of memory on a Raspberry Pi (moby
-//! `daemon/daemon_unix.go`, `verifyPlatformContainerResources`). A new container would not have it either.
+//! `daemon/daemon_unix.go`, `verifyPlatformContainerResources`). Such a limit counts as agreeing,
+//! since a new container would not have it either.
 
 use serde_json::Value;
 
@@ -23,7 +25,8 @@ fn declared<'s>(it: &Sides<'s>, key: &str, pointer: &str) -> &'s Value {
     it.service["deploy"]["resources"].pointer(pointer).unwrap_or(&it.service[key])
 }
 
-/// Both 0 and -1 mean no limit.
+/// Returns true if a `field` of the `HostConfig` has the limit `meant`. Both 0 and -1 mean no
+/// limit.
 fn has_limit(it: &Sides<'_>, meant: &Value, field: &str) -> bool {
     number(meant).max(0) == number(it.host_config(field)).max(0)
 }
@@ -37,7 +40,8 @@ pub(super) fn reserved_memory(it: &Sides<'_>) -> bool {
     it.lacks("MemoryLimit") || has_limit(it, meant, "MemoryReservation")
 }
 
-/// Without the key, the engine derives it from the limit of memory.
+/// Compares the swap limit only if it is declared. Otherwise the engine derives it from the memory
+/// limit.
 pub(super) fn swap(it: &Sides<'_>) -> bool {
     let meant = &it.service["memswap_limit"];
     number(meant) == 0 || it.lacks("SwapLimit") || has_limit(it, meant, "MemorySwap")
@@ -52,15 +56,15 @@ pub(super) fn pids(it: &Sides<'_>) -> bool {
     it.lacks("PidsLimit") || has_limit(it, declared(it, "pids_limit", "/limits/pids"), "PidsLimit")
 }
 
-/// Compose computes with single precision.
+/// Compares the CPU limit with a tolerance, because compose computes with single precision.
 pub(super) fn cpus(it: &Sides<'_>) -> bool {
     let meant: f64 = text(declared(it, "cpus", "/limits/cpus")).parse().unwrap_or(0.0);
     let had = it.host_config("NanoCpus").as_f64().unwrap_or(0.0) / NANOS;
     (meant - had).abs() < 1e-4
 }
 
-/// The engine does not say which of these it discards. It leaves a weight of 0, and an empty list where
-/// compose would have sent none.
+/// Compares `blkio_config`. The engine does not say which of these limits it discards, so its
+/// traces count as agreeing: a weight of 0, and an empty list where compose would have sent none.
 pub(super) fn block_io(it: &Sides<'_>) -> bool {
     let meant = &it.service["blkio_config"];
     for (key, field) in BLOCK_DEVICES {
@@ -83,7 +87,7 @@ fn device_limits(list: &Value) -> Words {
     limits
 }
 
-/// The engine adds its own.
+/// Checks only the declared ulimits, because the engine adds its own.
 pub(super) fn ulimits(it: &Sides<'_>) -> bool {
     entries(&it.service["ulimits"]).all(|(name, limit)| {
         let part = |key: &str| number(limit.get(key).unwrap_or(limit));

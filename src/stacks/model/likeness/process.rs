@@ -1,4 +1,9 @@
-//! The rules for the process of a container: its command, variables and rights.
+//! Compares the command, variables, labels, health check and rights of a container with those in
+//! its compose definition.
+//!
+//! Each of these rules of `likeness` returns true if the two sides agree: `meant` is what the
+//! definition asks for, and `had` is what the engine shows. A container also inherits settings from
+//! its image, so many rules merge the image's values into `meant` first.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +28,7 @@ const CHECK_TIMES: [(&str, &str); 4] = [
     ("start_interval", "StartInterval"),
 ];
 
-/// A list whose order counts.
+/// Reads a list whose order counts, such as a command. A lone empty string equals an empty list.
 fn arguments(list: &Value) -> Vec<String> {
     let all: Vec<String> = items(list).map(text).collect();
     if all == [""] { Vec::new() } else { all }
@@ -35,14 +40,15 @@ pub(super) fn entrypoint(it: &Sides<'_>) -> bool {
     arguments(meant) == arguments(it.config("Entrypoint"))
 }
 
-/// The command of an image goes only with its own entrypoint (moby `daemon/commit.go`, `merge`).
+/// Compares `command`. A container inherits the image's command only if it also keeps the image's
+/// entrypoint (moby `daemon/commit.go`, `merge`).
 pub(super) fn command(it: &Sides<'_>) -> bool {
     let inherits = ["command", "entrypoint"].iter().all(|key| items(&it.service[key]).count() == 0);
     let meant = if inherits { &it.image["Cmd"] } else { &it.service["command"] };
     arguments(meant) == arguments(it.config("Cmd"))
 }
 
-/// The engine cleans the path.
+/// Compares `working_dir` as a normalised path, because the engine normalises it.
 pub(super) fn working_dir(it: &Sides<'_>) -> bool {
     let declared = text(&it.service["working_dir"]);
     let meant = if declared.is_empty() { text(&it.image["WorkingDir"]) } else { declared };
@@ -77,7 +83,7 @@ pub(super) fn annotations(it: &Sides<'_>) -> bool {
     it.api < API_WITH_ANNOTATIONS || words(&it.service["annotations"]) == it.host("Annotations")
 }
 
-/// Each part that is not declared comes from the image.
+/// Compares the health check. Each of its settings that is not declared comes from the image.
 pub(super) fn healthcheck(it: &Sides<'_>) -> bool {
     let (declared, had) = (&it.service["healthcheck"], it.config("Healthcheck"));
     let agree = |meant: Value, field: &str| {
@@ -95,7 +101,8 @@ fn nanoseconds(duration: &Value) -> Option<u128> {
     parse_ns(duration.as_str()?).ok()
 }
 
-/// Without the key, the engine may enter a default of its own.
+/// Compares the stop timeout only if it is declared. Otherwise the engine may enter its own
+/// default.
 pub(super) fn stop_grace_period(it: &Sides<'_>) -> bool {
     let meant = nanoseconds(&it.service["stop_grace_period"]).map(|it| it / 1_000_000_000);
     meant.is_none_or(|meant| it.config("StopTimeout").as_u64().map(u128::from) == Some(meant))
@@ -108,7 +115,7 @@ pub(super) fn restart(it: &Sides<'_>) -> bool {
     restart_policy(it.service) == (name.to_owned(), tries)
 }
 
-/// The engine adds its own driver and options.
+/// Checks only the declared log driver and options, because the engine adds its own defaults.
 pub(super) fn logging(it: &Sides<'_>) -> bool {
     let (declared, had) = (&it.service["logging"], it.host_config("LogConfig"));
     words(&declared["driver"]).is_subset(&words(&had["Type"]))
@@ -122,8 +129,11 @@ pub(super) fn capabilities(it: &Sides<'_>, key: &str, field: &str) -> bool {
     bare(words(&it.service[key])) == bare(it.host(field))
 }
 
-/// The engine has the content of a seccomp profile, and gets `systempaths` as an empty list of masked paths.
-/// It adds labels of its own to a container that is privileged or borrows a namespace.
+/// Compares `security_opt`, which the engine does not show as it was written.
+///
+/// The engine has the content of a seccomp profile instead of its path, and gets `systempaths` as
+/// an empty list of masked paths. It also adds `label=` options of its own to a container that is
+/// privileged or shares the IPC or PID namespace of the host or of another container.
 pub(super) fn security_options(it: &Sides<'_>) -> bool {
     let meant: Words =
         words(&it.service["security_opt"]).iter().map(|it| security_option(it)).collect();

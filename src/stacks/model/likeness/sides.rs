@@ -1,4 +1,8 @@
-//! The two sides of a comparison, and their values as words.
+//! The two sides that the rules of `likeness` compare: a compose service's definition, and a
+//! container as the engine shows it.
+//!
+//! Compose and the engine spell the same setting with different JSON types, or omit it when it is
+//! zero. So values are compared as "words", which are sets of strings.
 
 use std::collections::BTreeSet;
 

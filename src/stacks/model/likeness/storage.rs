@@ -1,4 +1,9 @@
-//! The rules for the mounts of a container.
+//! Compares the mounts of a container with those in its compose definition.
+//!
+//! These rules of `likeness` serve containers whose hash label is of no use, as when another
+//! version of compose made them. Each returns true if the declared mounts (`meant`) agree with
+//! those that the engine shows (`had`). Configs and secrets from files count as read-only bind
+//! mounts.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +34,8 @@ impl Mount {
     }
 }
 
-/// An anonymous volume counts only if it is declared, since the image and the container before bring some too.
+/// Compares all mounts and their options. An anonymous volume counts only if it is declared, since
+/// a container also gets such volumes from its image and from its predecessor.
 pub(super) fn mounts(it: &Sides<'_>) -> bool {
     let meant = declared_mounts(it);
     let mut had = shown_mounts(it);
@@ -83,7 +89,8 @@ fn shown_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
     mounts
 }
 
-/// Most options stand only in compose's request, which the engine keeps in the `HostConfig`.
+/// Returns true if the container mounts a declared `volume` with the declared options. Most options
+/// are visible only in compose's request, which the engine keeps in the `HostConfig`.
 fn has_options(it: &Sides<'_>, volume: &Value) -> bool {
     let target = path(&volume["target"]);
     let shown = items(&it.container["Mounts"]).find(|one| path(&one["Destination"]) == target);

@@ -1,4 +1,8 @@
-//! The IP and MAC addresses that a compose file fixes for a compose service.
+//! Lists the IP and MAC addresses that a compose file fixes for a compose service.
+//!
+//! Only one container in a network can have such an address. So renew needs them to find conflicts
+//! before a change, to order starts, and to know that an old and a new container cannot run
+//! together.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -51,7 +55,8 @@ pub fn fixes_an_address(model: Model<'_>, name: &str) -> bool {
     model.service(name).is_some_and(|declared| !fixed(model, declared).is_empty())
 }
 
-/// Lists the fixed addresses of a compose service, each after its network's engine name and key.
+/// Lists the fixed addresses of a compose service. Each item has the network's name in the engine,
+/// the network's key in the compose file, and the address.
 pub fn fixed(model: Model<'_>, declared: &Value) -> Vec<(String, String, Address)> {
     let mut all = Vec::new();
     // A service-level MAC address applies to the first network: by priority, then by name.

@@ -1,17 +1,21 @@
-//! The hosts that a compose service names, and the names that it has itself.
+//! Finds out whether one compose service or container refers to another by a host name.
+//!
+//! Many dependencies are not in `depends_on`: `web` may only have
+//! `DATABASE_URL=postgres://db/shop`. renew looks for such names when it judges whether a failure
+//! of `web` has to do with `db`, and which compose services have to wait or roll back together.
 
 use serde_json::Value;
 
 use crate::decide::rollback::mentions;
 use crate::docker::engine::{Container, Inspected};
 
-/// All names under which a compose service or a container can be called. Whoever has one of them in its
-/// settings *names* it.
+/// All host names under which a compose service or a container can be reached. Another container is
+/// said to *name* it if that container has one of these names in its settings.
 #[derive(Debug, Default)]
 pub struct HostNames(Vec<String>);
 
 impl HostNames {
-    /// Those of a compose service with these `definitions` and `containers`.
+    /// Collects the names of a compose service from its `definitions` and `containers`.
     pub fn declared<'a>(
         service: &str,
         definitions: impl IntoIterator<Item = &'a Value>,
@@ -26,7 +30,8 @@ impl HostNames {
         HostNames(names)
     }
 
-    /// Those of any container, with its fixed addresses. Only an inspection shows its aliases.
+    /// Collects the names and fixed addresses of any container. It takes an inspected container,
+    /// because only an inspection shows the aliases.
     pub fn of(container: &Inspected) -> HostNames {
         let mut names = container.aliases.clone();
         names.push(container.name.clone());
@@ -46,12 +51,13 @@ impl HostNames {
         self.0.iter().map(String::as_str)
     }
 
-    /// Returns true if a `text` has one of them.
+    /// Returns true if a `text` mentions one of the names.
     pub fn are_in(&self, text: &str) -> bool {
         self.iter().any(|host| mentions(text, host))
     }
 
-    /// Returns true if the environment or the command in a `definition` has one.
+    /// Returns true if the environment, command or entrypoint of a `definition` mentions one of the
+    /// names.
     pub fn are_in_definition(&self, definition: &Value) -> bool {
         let variables =
             definition["environment"].as_object().into_iter().flat_map(|it| it.values());
@@ -60,7 +66,8 @@ impl HostNames {
         variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| self.are_in(text))
     }
 
-    /// The same for a container, which has the variables and the command of its image too.
+    /// Returns true if the environment or the command of a container mentions one of the names.
+    /// Unlike a definition, a container also has the variables and the command of its image.
     pub fn are_in_container(&self, container: &Inspected) -> bool {
         let values = container.env.0.iter().filter_map(|it| Some(it.split_once('=')?.1));
         values.chain(container.arguments.0.iter().map(String::as_str)).any(|text| self.are_in(text))
@@ -74,8 +81,9 @@ pub fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
     aliases.chain([&definition["hostname"]]).filter_map(Value::as_str)
 }
 
-/// Returns true if a shell command has a name where a host stands. A program, a user or a database is
-/// often named after its compose service too.
+/// Returns true if a shell `command` uses `host` as a host name, as in `curl http://web/`. A mere
+/// mention is not enough, since a program, a user or a database is often named after its compose
+/// service too.
 pub fn connects_to(command: &str, host: &str) -> bool {
     const CLIENTS: [&str; 9] =
         ["curl", "wget", "nc", "ncat", "netcat", "ping", "telnet", "socat", "httpget"];

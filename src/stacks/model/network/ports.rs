@@ -1,4 +1,5 @@
-//! The host ports that a compose service publishes.
+//! Lists the host ports that a compose service publishes. Compose notices a taken port only after
+//! it has removed the old container, so renew checks these ports before a change.
 
 use serde_json::Value;
 

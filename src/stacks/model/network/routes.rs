@@ -1,4 +1,8 @@
-//! The ports inside a container to which the host or a proxy sends traffic. Reads no disk.
+//! Finds the ports inside a container to which the host or a reverse proxy sends traffic.
+//!
+//! With `verify.ports`, renew checks after a change that the container listens on such ports. They
+//! come from `ports` and `expose`, and from the settings of well-known proxies, such as the Traefik
+//! label `loadbalancer.server.port`. This module reads no disk.
 
 use serde_json::Value;
 
@@ -8,9 +12,10 @@ use crate::sys::net::ports::{InnerPorts, Port, Protocol};
 /// The ports that a compose service names.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Routes {
-    /// Those that it publishes, exposes or gives to a proxy by their numbers.
+    /// The ports that the compose service publishes, exposes or gives to a proxy by number.
     pub named: InnerPorts,
-    /// True if a proxy has a route to it without a number, and so takes a port that the image exposes.
+    /// True if a proxy routes to the compose service without a port number, and so takes a port
+    /// that the image exposes.
     pub has_default: bool,
 }
 
@@ -47,7 +52,8 @@ impl Routes {
         }
     }
 
-    /// Knows the labels of Traefik and caddy-docker-proxy, and the variables of nginx-proxy.
+    /// Adds the ports that the labels of Traefik and caddy-docker-proxy, or the variables of
+    /// nginx-proxy, route to.
     fn add_proxied(&mut self, service: &Value) {
         let (mut proxied, environment) = (Routes::default(), &service["environment"]);
         let mut is_routed = environment["VIRTUAL_HOST"].is_string();

@@ -1,5 +1,8 @@
-//! The requests in a `build:` section. They count also where the operator builds the image, since
-//! that build follows the commit too. Allows nothing.
+//! Lists the access to the host that a `build:` section requests, such as a context folder, SSH
+//! keys or the host's network, for the limits of a `contained` service.
+//!
+//! The requests count even where the operator builds the image by hand, since that build follows
+//! the commit too. This module only lists them, and allows nothing.
 
 use std::path::Path;
 
@@ -93,7 +96,8 @@ impl Asks {
         }
     }
 
-    /// Adds the folders of a cache. The place of one that is relative or in quotes cannot be told.
+    /// Adds the host folders of a build cache. If a path is relative or the entry has quotes, the
+    /// folder cannot be determined, so the key itself counts as a request.
     fn cache(&mut self, key: &str, entry: &str) {
         for (option, path) in entry.split(',').filter_map(|part| part.split_once('=')) {
             let is_folder = ["src", "dest"].contains(&option.trim().to_ascii_lowercase().as_str());

@@ -1,5 +1,9 @@
-//! The requests in the mounts, volumes and networks of a service. Driver options can turn a volume
-//! into any host folder or file system, and attach a network to a host interface. Allows nothing.
+//! Lists the access to the host that the mounts, volumes and networks of a compose service request,
+//! for the limits of a `contained` service.
+//!
+//! Their names do not tell enough: driver options can turn a volume into any host folder or file
+//! system, and attach a network to a host interface. This module only lists requests, and allows
+//! nothing.
 
 use serde_json::Value;
 

@@ -1,4 +1,6 @@
-//! The keys and values of a compose service that request nothing from the host.
+//! The keys and values of a compose service that request nothing from the host, and so need no
+//! permission in a `contained` service. They are lists of what is safe, so that a key which a newer
+//! compose adds counts as a request.
 
 /// Keys of a service that affect only its container, or how that is created, named and reached.
 pub(super) const HARMLESS: &[&str] = &[

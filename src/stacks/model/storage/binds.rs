@@ -1,4 +1,6 @@
-//! The paths of the host that a compose service gets as bind mounts. Reads no disk.
+//! Lists the host paths that a compose service gets as bind mounts, by their place in the
+//! container. Compose also mounts the files of secrets and configs in this way, so a comparison
+//! with a container or with another version has to include them. This module reads no disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,8 @@
-//! Data that containers write: named volumes, and files and folders of the host. Inspects host
-//! paths and changes nothing.
+//! Identifies the data that containers write: named volumes, and files and folders of the host.
+//!
+//! renew has to know when two containers use the same data, for example to keep two databases from
+//! writing to one folder. So both declared mounts and those of existing containers are turned into
+//! `Data`, with symbolic links resolved. This module inspects host paths and changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
@@ -123,7 +126,7 @@ pub fn written(mount: &ContainerMount) -> Option<Data> {
     mount.writable.then(|| mounted(mount)).flatten()
 }
 
-/// The data that it can read or write.
+/// The data that a mount of a container can read or write.
 pub fn mounted(mount: &ContainerMount) -> Option<Data> {
     match mount.kind.as_str() {
         "volume" => Some(Data::Volume(mount.name.clone())),

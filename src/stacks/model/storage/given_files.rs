@@ -1,4 +1,8 @@
-//! The configs and secrets of a definition, as files of its containers. Pure.
+//! Lists the files that a container gets from the configs and secrets in its compose definition.
+//!
+//! Compose mounts some of them and copies the others into the container. Its hash label does not
+//! vouch for these files, so renew uses this list to compare them with a container that it does not
+//! know. This module reads no disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +14,7 @@ use super::opened;
 use crate::stacks::model::dollars::plain;
 use crate::stacks::model::variables;
 
-/// A config or a secret. It has no `Debug`, which would print the latter.
+/// A config or a secret. It has no `Debug`, which would print the content of a secret.
 pub struct GivenFile {
     /// Its place in the compose file, such as `secrets.password`.
     pub key: String,
@@ -19,13 +23,14 @@ pub struct GivenFile {
 
 /// The way in which compose gives a container a file (docker/compose `pkg/compose/secrets.go`).
 pub enum Supply {
-    /// It mounts this path of the host.
+    /// Compose mounts this path of the host.
     Mounted(String),
-    /// It copies this content into the container.
+    /// Compose copies this content into the container.
     Copied(String),
 }
 
-/// Lists them by their paths in the container. Empty content is left out, since compose does not copy it.
+/// Lists the configs and secrets of a `definition` by their paths in the container. Empty content
+/// is left out, since compose does not copy it.
 pub fn of_definition(definition: &Value) -> BTreeMap<String, GivenFile> {
     let service = &definition["service"];
     let mut files = BTreeMap::new();
@@ -43,7 +48,7 @@ pub fn of_definition(definition: &Value) -> BTreeMap<String, GivenFile> {
             files.insert(clean(&target.to_string_lossy()), GivenFile { key, supply });
         }
     }
-    // A volume with the same target takes the place.
+    // A volume with the same target takes the place of the config or secret.
     for volume in service["volumes"].as_array().into_iter().flatten() {
         files.remove(&clean(&plain(volume["target"].as_str().unwrap_or_default())));
     }

@@ -1,4 +1,8 @@
-//! The mounts that a model declares. Only [`writable`] reads the disk, to follow symbolic links.
+//! Reads and edits the mounts that a model (a stack as compose has resolved it) declares.
+//!
+//! The planner compares them with the mounts of containers, to refuse a change that would leave
+//! data behind. Their host paths also tell which files of the repository a container uses. Only
+//! [`writable`] and `writable_by` read the disk, to follow symbolic links.
 
 use std::path::{Path, PathBuf};
 
@@ -83,7 +87,7 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
     model.services().flat_map(|(_, service)| writable_by(model, service)).collect()
 }
 
-/// The same for one service.
+/// Lists the host paths that one service can write, through binds or volumes backed by a folder.
 pub fn writable_by(model: Model<'_>, service: &Value) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for volume in service["volumes"].as_array().into_iter().flatten() {

@@ -1,5 +1,10 @@
-//! Mounts of files that renew has decrypted. A model keeps the path of the encrypted file, and has that of
-//! the plain text beside it. That path changes with the content, and so does the definition.
+//! Notes in a model (a resolved stack) where the decrypted versions of its mounted files are.
+//!
+//! With `decrypt_files`, renew decrypts ("opens") a file such as `secrets/db.key` into the state
+//! directory. The model keeps the path of the encrypted file, and gets the path of the plain text
+//! beside it, under `x-opened`. That path changes with the content, so a new secret changes the
+//! definition of the compose service and recreates its container. `substitute` swaps the paths just
+//! before compose gets the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -56,7 +61,7 @@ pub fn uses(model: Model<'_>, name: &str) -> Vec<FileUse> {
     entries.into_iter().filter_map(with_path).collect()
 }
 
-/// Sets the path of the plain text of an entry, or takes it away.
+/// Sets the path of the plain text in the entry at `pointer`, or removes it for `None`.
 pub fn enter(model: &mut Value, pointer: &str, opened: Option<&str>) {
     if let Some(Value::Object(entry)) = model.pointer_mut(pointer) {
         entry.remove(OPENED);
@@ -64,7 +69,7 @@ pub fn enter(model: &mut Value, pointer: &str, opened: Option<&str>) {
     }
 }
 
-/// The paths of the plain texts in a definition, by those of the encrypted files.
+/// Maps the path of each encrypted file in a definition to the path of its plain text.
 pub fn of_definition(definition: &Value) -> BTreeMap<String, String> {
     let sections = ["secrets", "configs"].into_iter().filter_map(|it| definition[it].as_object());
     let volumes = definition["service"]["volumes"].as_array().into_iter().flatten();
@@ -99,18 +104,20 @@ pub fn are_mounted(definition: &Value, mounts: &[ContainerMount]) -> bool {
     mounted_instead(definition, mounts).is_empty()
 }
 
-/// Gives a definition the plain texts that a container has in place of its own.
+/// Changes a definition to name the plain texts that a container really mounts.
 pub fn take_from_mounts(definition: &mut Value, mounts: &[ContainerMount]) {
     for (pointer, source) in mounted_instead(definition, mounts) {
         let name = source.rsplit('/').next().unwrap_or_default();
-        // Any other file is the encrypted one, or the work of another tool.
+        // renew names a plain text by a SHA-256. Any other file is the encrypted one, or the work
+        // of another tool.
         if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             enter(definition, &pointer, Some(source));
         }
     }
 }
 
-/// The sources that a container mounts where a definition has another plain text, by the pointer to that.
+/// Finds the entries of a definition at whose target the container mounts something other than
+/// their plain text. Returns the JSON pointer of each entry, with the source that is mounted.
 fn mounted_instead<'m>(definition: &Value, mounts: &'m [ContainerMount]) -> Vec<(String, &'m str)> {
     let mut found = Vec::new();
     for (section, folder) in [("secrets", "/run/secrets"), ("configs", "/"), ("volumes", "/")] {
@@ -135,12 +142,12 @@ fn mounted_instead<'m>(definition: &Value, mounts: &'m [ContainerMount]) -> Vec<
     found
 }
 
-/// The path that a container gets for an entry.
+/// The host path that a container gets for an entry: that of the plain text, if there is one.
 pub fn path_of(entry: &Value) -> Option<String> {
     entry.get(OPENED).unwrap_or(&entry[path_key(entry)]).as_str().map(plain)
 }
 
-/// Lets a model name the plain texts, as compose needs it.
+/// Replaces the path of each encrypted file by that of its plain text, which compose is to mount.
 pub fn substitute(model: &mut Value) {
     for pointer in pointers(model) {
         if let Some(entry) = model.pointer_mut(&pointer)
@@ -152,7 +159,7 @@ pub fn substitute(model: &mut Value) {
     }
 }
 
-/// Returns a model as compose by hand has it.
+/// Returns a model without the paths of plain texts, as `docker compose config` by hand prints it.
 pub fn without(model: &Value) -> Value {
     let mut encrypted = model.clone();
     pointers(model).iter().for_each(|pointer| enter(&mut encrypted, pointer, None));

@@ -1,5 +1,6 @@
-//! Refusal of containers that use renew's own folders, whose cleanup would delete the container's
-//! data. Follows links on disk, and changes nothing.
+//! Refuses a stack whose containers would use renew's own temporary or state folders, since renew's
+//! cleanup would delete the containers' data. This module follows links on disk, and changes
+//! nothing.
 
 use std::path::Path;
 
