@@ -1,4 +1,9 @@
-//! The git side of a pass: the repository, the target commit and the working tree.
+//! The git side of a pass, which is one fetch followed by a run of each chosen service.
+//!
+//! A pass opens the clone (`open`), locks it (`repository`), asks the remote (`fetch`) and chooses
+//! the commit to deploy, called the target (`target`). It then finds the stack folders of that
+//! commit (`folders`). Containers mount files from the clone, so `worktree` checks the target out
+//! path by path, each path together with the service that uses it (`path_owners`).
 
 pub(crate) mod choices;
 pub mod clean_tree;

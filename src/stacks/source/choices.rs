@@ -1,5 +1,10 @@
-//! Collects the facts from which the files of discovered folders are chosen: those of the target for a
-//! pass, and those of the working tree for `validate`.
+//! Collects the facts that decide which compose files a discovered folder stands for.
+//!
+//! A folder that `discover` finds may have a `compose.override.yaml`, or a `COMPOSE_FILE` in its
+//! `.env`. These count if git tracks them. Untracked ones count only under conditions, for example
+//! that the containers were made with them. `config::discover` holds those rules, and this module
+//! supplies their input: from the target commit for a pass, and from the working tree for
+//! `renew validate`. The result for each folder, a `Choice`, is stored in the catalogue of folders.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +31,7 @@ const GIT_DEADLINE: Duration = Duration::from_secs(60);
 /// The items of the `COMPOSE_FILE` in each folder that has one.
 type Lists = BTreeMap<String, Vec<String>>;
 
-/// A tree of git.
+/// A git tree with its paths and the targets of its symbolic links.
 pub(super) struct Snapshot<'a> {
     pub id: &'a str,
     pub listing: &'a Listing,
@@ -84,7 +89,8 @@ impl Choices<'_> {
         Ok(choices)
     }
 
-    /// Lets each folder that the target has renamed build on the choice of its former place.
+    /// Chooses again for each folder that the target has renamed, starting from the stored choice
+    /// of its old folder.
     pub fn follow_moves(&self, catalogue: &mut Catalogue) {
         for (path, stack) in &mut catalogue.folders {
             if !self.old.folders.contains_key(path)
@@ -104,7 +110,8 @@ impl Choices<'_> {
         }
     }
 
-    /// Returns false for a file that the target leaves in the working tree, even if the index has it.
+    /// Returns true if the checkout of the target may change or remove a file. A file that was
+    /// taken out of git stays, even while the index still has it.
     fn may_move(&self, file: &Path) -> bool {
         let Some(differences) = self.differences else { return true };
         let ends = ends_of(file);
@@ -112,7 +119,8 @@ impl Choices<'_> {
         moving.any(|path| ends.iter().any(|end| end.starts_with(&path)))
     }
 
-    /// The selected folders that no written entry has, with an `.env` or a YAML file in or below them.
+    /// Lists the folders that may be stacks: `discover` selects them, no entry written out in
+    /// renew.json has them, and an `.env` or a YAML file lies in or below them.
     fn candidates(&self, target: &Snapshot<'_>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         for entry in target.listing.entries().filter(|it| it.kind != EntryKind::LeftOut) {
@@ -135,7 +143,7 @@ impl Choices<'_> {
         paths
     }
 
-    /// Reads the `.env` of some folders, with one git process for all.
+    /// Reads the `COMPOSE_FILE` in the `.env` of each folder, with one git process for all.
     fn lists(&self, tree: &Snapshot<'_>, folders: &BTreeSet<String>) -> Result<Lists, Problem> {
         let mut files = BTreeMap::new();
         for folder in folders {
@@ -154,7 +162,7 @@ impl Choices<'_> {
                 Ok(())
             },
         )?;
-        // A filter such as git-crypt makes text of these.
+        // A binary `.env` may be encrypted. Read it through git's filters, such as git-crypt.
         if !binary.is_empty() {
             for (path, content) in git::worktree::filtered::contents(self.git, tree.id, &binary)? {
                 match content {
@@ -173,8 +181,10 @@ impl Choices<'_> {
         Ok(lists)
     }
 
-    /// The lists at the last pass of a renew that followed none, since the first pass after an upgrade may
-    /// bring the commit that changes one. Where that is unknown, they are the `present` ones.
+    /// Returns the `COMPOSE_FILE` lists that stacks have been running without, because an older
+    /// renew ignored that variable. They come from the tree of that renew's last pass, since the
+    /// first pass after an upgrade may bring a commit that changes a list. If that tree is unknown,
+    /// the `present` lists are returned.
     fn ignored_lists(&self, present: &Lists) -> Result<Lists, Problem> {
         if present.is_empty() || !self.old.predates_choices() {
             return Ok(present.clone());
@@ -192,8 +202,9 @@ impl Choices<'_> {
 }
 
 impl Snapshot<'_> {
-    /// Each path that leads to one of these folders, with that folder. A folder for each host is often made
-    /// of links to shared stacks.
+    /// Lists each path that leads to one of `folders`, directly or through a link, together with
+    /// that folder. Repositories often have a folder for each host that is made of links to shared
+    /// stacks.
     pub fn ways_to<'f>(&self, folders: &BTreeSet<&'f Path>) -> Vec<(PathBuf, &'f Path)> {
         let mut ways = Vec::from_iter(folders.iter().map(|&path| (path.to_owned(), path)));
         for (link, target) in &self.links {
@@ -207,7 +218,8 @@ impl Snapshot<'_> {
         ways
     }
 
-    /// Returns true if it has a file or a link at a path. A linked `.env` is the file that it leads to.
+    /// Returns true if the tree has a file or a link at `path`. An `.env` that is a link counts
+    /// only if it leads to a file.
     fn has_file(&self, path: &Path) -> bool {
         let entry = if path.ends_with(ENV) {
             entry_at(path, self.listing, &self.links)
@@ -254,9 +266,10 @@ fn is_plain(in_git: &InGit) -> bool {
     in_git.compose_file.is_empty() && compose_files_among(|it| in_git.names.contains(it)).len() < 2
 }
 
-/// The last choice for a folder. If none is stored, its stack may have run all the same: under an earlier
-/// renew, under a written entry, or before the catalogue was lost. It then goes on with the files that it
-/// had, whatever the `ignored` items of its `COMPOSE_FILE` were.
+/// Returns the last choice for a folder. If none is stored, the stack may have run all the same:
+/// under an older renew, as an entry written out in renew.json, or before the catalogue was lost.
+/// The stack then keeps the files that it had, regardless of the `ignored` items of its
+/// `COMPOSE_FILE`.
 fn earlier_choice(
     config: &Config,
     old: &Catalogue,
@@ -285,14 +298,15 @@ fn earlier_choice(
     Choice::default()
 }
 
-/// Finds the files of the host that gave a stack these `files`, among the `untracked` inputs of its model.
+/// Finds the untracked overrides and `.env` that gave a stack these `files`, among the `untracked`
+/// inputs of its cached model. Returns their stamps, by which a later edit is noticed.
 fn stamps_of(
     folder: Folder<'_>,
     files: &[String],
     untracked: &[(PathBuf, Stamp)],
 ) -> BTreeMap<String, Stamp> {
     let mut names = Vec::from_iter(files.iter().map(String::as_str));
-    // Other files than compose's own choice have come from a `COMPOSE_FILE`.
+    // Files that compose would not pick by itself have come from a `COMPOSE_FILE` in `.env`.
     if names != compose_files_among(|name| names.contains(&name)) {
         names.push(ENV);
     }
@@ -305,7 +319,8 @@ fn stamps_of(
     stamps
 }
 
-/// Returns true if the index has a file of the working tree. Of a link it must have both ends.
+/// Returns true if the index has a file of the working tree. For a link, the index must have both
+/// the link and the file that it leads to.
 fn is_tracked(git: &Git<'_>, index: &Tracked, file: &Path) -> bool {
     ends_of(file).iter().all(|end| git.inside(end).is_some_and(|path| index.has(path)))
 }

@@ -1,5 +1,8 @@
 //! Recognises a working tree that is clean and up to date, if possible without a git process.
-//! Moves nothing.
+//!
+//! Most passes find nothing to do, and should be cheap. So when the tree has arrived at a commit,
+//! renew stores a fingerprint: a hash of the metadata of all that `git status` compares. As long as
+//! the fingerprint is the same, later passes need not run `git status`.
 
 use crate::config::Config;
 use crate::git;
@@ -14,7 +17,8 @@ use crate::sys::time::clock::Clock;
 /// `git status` shows as clean and up to date. The tree id comes from the state.
 pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
-    // Read the state first: without it, or with a written file, running `git status` is useless.
+    // Read the state first. `git status` is of no use without a stored head, or if a container has
+    // written a tracked file, which keeps the tree from being clean.
     let (id, tree) = commits::head(state).filter(|_| written_files::load(state).is_empty())?;
     let head = Commit { id, tree };
     let is_untouched = clean_tree::load(state, &head.id).is_some_and(|clean| {
@@ -25,8 +29,8 @@ pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Tree
     is_clean.then(|| at(head, branch))
 }
 
-/// Stores the fingerprint of a tree that has arrived at `commit`. That happens once for a commit,
-/// so that a settled pass writes nothing.
+/// Stores the fingerprint of a tree that has arrived at `commit`. That happens once for each
+/// commit, so that a pass with nothing to do writes nothing.
 pub fn remember(
     config: &Config,
     state: &StateDir,
@@ -41,11 +45,12 @@ pub fn remember(
     let own_files = fingerprint::take(git, remote, branch, commit, &[]);
     let Some(paths) = fingerprint::paths(git) else { return };
     let taken = fingerprint::take(git, remote, branch, commit, &paths);
-    // A write during this pause is seen by git, and a later one changes the fingerprint.
+    // File times are coarse, so a write right after the fingerprint may not change it. Git sees a
+    // write during this pause in the check below, and a later write changes the fingerprint.
     clock.sleep(fingerprint::RESOLUTION);
     let is_clean = git::worktree::position::read(git, remote, branch) == Ok(at(commit.clone(), branch))
         && git::worktree::differences::list(git, commit).is_ok_and(|moves| moves.is_empty())
-        // Otherwise the paths may be those of another index.
+        // If git's own files have changed meanwhile, `paths` may come from another index.
         && fingerprint::take(git, remote, branch, commit, &[]) == own_files;
     let clean = CleanTree { commit: commit.id.clone(), paths, fingerprint: taken };
     if is_clean && let Err(problem) = clean_tree::save(state, &clean) {

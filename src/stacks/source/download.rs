@@ -1,5 +1,8 @@
-//! Downloads the commit of the remote branch. A pass waits for that only briefly. The download then goes
-//! on outside the repository lock, while passes heal what was fetched before.
+//! Downloads the new commit of the remote branch in the background.
+//!
+//! A large commit can take minutes on a slow link, and containers must be healed meanwhile. So a
+//! pass waits only briefly. The download then goes on outside the repository lock, while passes
+//! work with the commit that was fetched before. A later pass picks up the result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +23,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Fetches the branch, which is at `tip`. The caller holds the repository lock.
 ///
 /// # Errors
-/// Fails with `downloading` while a download goes on. Otherwise as the last download has failed.
+/// Fails with `downloading` while a download goes on, and otherwise with the error of the last
+/// download.
 pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Result<(), Problem> {
     let (Repository { clients, remote, branch, .. }, state) = (*repository, repository.state());
     let slot = &clients.download;
@@ -33,7 +37,8 @@ pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Re
     let lock = match state.lock_download() {
         Ok(None) => return Err(under_way(remote, branch)),
         Err(_) if !slot.is_idle() => return Err(under_way(remote, branch)),
-        // The fetch tells better what is wrong with the disk.
+        // Go on without the lock if it cannot be created: git's error says better what is wrong
+        // with the disk.
         lock => lock.ok(),
     };
     let exec: Arc<dyn Exec> = match clients.process_cache() {
@@ -53,8 +58,8 @@ pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Re
     slot.take().unwrap_or_else(|| Err(under_way(remote, branch)))
 }
 
-/// Notes a result for the back-off. A failure that a repair mends, or that comes before any data, does
-/// not count.
+/// Notes a result for the back-off, the growing delay before a failed download is tried again. A
+/// failure that a repair mends, or that comes before any data, does not count.
 fn count(state: &StateDir, tip: &str, fetched: &Result<(), Problem>) {
     let failure = fetched.as_ref().err();
     if failure
@@ -72,8 +77,9 @@ fn under_way(remote: &str, branch: &str) -> Problem {
     Problem::new(Trouble::Busy, Cause::Downloading, message, resolution)
 }
 
-/// Waits for the download that a pass outside the daemon has met. Returns true if another pass is due.
-/// The download of another process is awaited only by a person: cron would pile up its runs.
+/// Outside the daemon, waits for a download that the last pass found unfinished. Returns true if
+/// another pass should follow to deploy the commit. Only a command that a person has typed waits
+/// for the download of another process, since runs from cron would pile up.
 pub(crate) fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
     let is_own = !clients.download.is_idle();
     if !clients.awaits_download.get() || !is_own && !clients.urgency.skips_backoff() {

@@ -1,5 +1,10 @@
-//! Asks the engine which compose files containers were made with, and which paths they can write. It is
-//! asked once, and only if a discovered folder has a file that git lacks.
+//! Asks the engine whether an untracked override or `COMPOSE_FILE` may count for a discovered
+//! stack.
+//!
+//! Such a file counts only if the stack's newest containers were made with it, as by a manual
+//! `docker compose up -d`. It never counts if a container can write it, because that container
+//! could then change the stack. The engine is asked at most once, and only if a discovered folder
+//! has a file that git lacks.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +21,7 @@ use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 use crate::sys::disk::path::follow_links;
 
-/// The containers of the host as evidence.
+/// Answers the questions of `Evidence` from the containers of the host.
 pub(super) struct EngineEvidence<'a> {
     clients: &'a Clients<'a>,
     config: &'a Config,
@@ -34,7 +39,8 @@ impl<'a> EngineEvidence<'a> {
         EngineEvidence { clients, config, answers: OnceCell::new() }
     }
 
-    /// Checks that runs may build on the answers. Without an engine they may, since they change nothing.
+    /// Checks that runs may rely on the choices made from these answers. If there is no engine at
+    /// all they may, since runs change nothing without it.
     ///
     /// # Errors
     /// Fails if the engine is there, and has failed a request.
@@ -50,7 +56,8 @@ impl<'a> EngineEvidence<'a> {
         self.answers.get_or_init(|| ask(engine)).as_ref().ok()
     }
 
-    /// The compose projects of the stack in a folder; none if only its files can tell.
+    /// The compose projects of the stack in a folder. Empty if neither the configuration nor the
+    /// service's record names one.
     fn projects(&self, folder: &str) -> Vec<String> {
         if let Some(project) = self.config.project_for(folder) {
             return vec![project];
@@ -73,7 +80,8 @@ impl Evidence for EngineEvidence<'_> {
         own.retain(|it| it.is_of_a_service());
         own.retain(|it| projects.is_empty() || projects.contains(&it.project));
         own.retain(|it| it.working_dir.iter().any(|dir| real(Path::new(dir)) == directory));
-        // Compose relabels only the containers that it recreates, so the newest know the last call.
+        // Compose labels only the containers that it creates, so only the newest show the files of
+        // its last call.
         let newest = own.iter().filter_map(|it| it.created).max()?;
         for container in own.iter().filter(|it| it.created == Some(newest)) {
             if fit(&Vec::from_iter(container.compose_files().iter().map(|file| real(file)))) {
@@ -91,7 +99,7 @@ impl Evidence for EngineEvidence<'_> {
             writers.extend(written.get(step).into_iter().flatten().cloned());
             step.read_link().ok()
         });
-        // A way that has no end may lead into any mount.
+        // A chain of links that cannot be followed to its end may lead into any mount.
         if end.is_none() {
             writers.extend(written.values().flatten().cloned());
         }
@@ -103,7 +111,7 @@ fn ask(engine: &Engine) -> Result<Answers, Problem> {
     let containers = engine.every_container()?;
     let bound = engine.bound_paths()?;
     let mut written: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
-    // A container of renew has the engine's socket, and gains nothing by a file.
+    // renew's own container does not count: with the engine's socket it controls the host anyway.
     for container in containers.iter().filter(|it| !it.is_renew()) {
         for mount in &container.mounts {
             let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);

@@ -1,5 +1,8 @@
-//! Fetches the branch from the remote. The passes of a daemon share its answers; any
-//! other pass asks for itself. Chooses no commit.
+//! Asks the remote for the head of the branch, and fetches that commit if it is new.
+//!
+//! The daemon starts many passes at about the same time. They share one request and its *answer*
+//! (the commit id, or the failure), so that the remote is not asked once for each service. A pass
+//! outside the daemon asks for itself. Whether the commit is deployed is decided in `target`.
 
 use std::time::Duration;
 
@@ -27,7 +30,8 @@ pub struct Fetched {
     pub asked: Duration,
 }
 
-/// Has a pass of the daemon wait for the request that is under way, if it lacks an answer.
+/// Makes a pass of the daemon wait for the request that is under way, unless the pass already has a
+/// usable answer.
 ///
 /// # Errors
 /// Never fails.
@@ -41,20 +45,23 @@ pub fn await_pending(clients: &Clients<'_>, repo: &Repo) -> Resumable<()> {
     Ok(())
 }
 
-/// Gets a pass of the daemon an answer, before it takes the repository lock.
+/// Makes sure that a pass of the daemon has an answer of the remote before it takes the repository
+/// lock, so that a slow remote does not keep that lock taken.
 ///
 /// # Errors
 /// Fails if renew is asked to stop, or git cannot be run.
 pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Resumable<()> {
     let Some((requests, _)) = clients.remote() else { return Ok(()) };
     let repo = &config.repo;
-    // Finding out whether a host that takes pushes has a remote costs a git process.
+    // On a host that takes `renew push`, `follows_branch` costs a git process. A remote that has
+    // answered before is known to exist.
     let has_answered = requests.last(repo).is_some_and(|last| last.tip.is_ok());
     let is_followed = has_answered && config.push.follow.is_none() || follows_branch(config, git)?;
     if !is_followed {
         return Ok(());
     }
-    // The first request may have begun before this pass. The second has not.
+    // The first request may have begun before this pass, and so may have missed a push. The second
+    // request has not.
     for _ in 0..2 {
         if clients.cancel.is_set() {
             return Err(Problem::interrupted().into());
@@ -66,8 +73,11 @@ pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Re
     Ok(())
 }
 
-/// Fetches the branch unless it is still at `known`. The facts of the pass count as
-/// [`Freshness::Own`] from here on, unless it relies on a request that is older than itself.
+/// Fetches the branch unless it is still at `known`.
+///
+/// From here on the pass counts as [`Freshness::Own`], which allows it to change containers, unless
+/// it relies on a request that began before the pass. A pass that only heals after an event of the
+/// engine does not ask the remote.
 pub fn fetch(
     clients: &Clients<'_>,
     repo: &Repo,
@@ -121,12 +131,12 @@ pub fn fetch(
     Fetched { outcome, answered: ended, asked: began }
 }
 
-/// Returns true for the first pass that has this result, of all that share it.
+/// Returns true if this is the first pass to use `fetched`, among all passes that share it.
 pub(crate) fn is_new_poll(clients: &Clients<'_>, fetched: &Fetched) -> bool {
     clients.remote().is_none_or(|(requests, _)| requests.is_first_use(fetched.answered))
 }
 
-/// The result for a pass that follows no remote. It cannot miss any news.
+/// The result for a pass that asks no remote. Such a pass cannot miss a new commit there.
 pub fn without_remote(clients: &Clients<'_>) -> Fetched {
     clients.round.freshness.set(Freshness::Own);
     let now = clients.clock.monotonic();

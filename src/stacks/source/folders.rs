@@ -1,4 +1,22 @@
-//! Brings the catalogue of stack folders up to the target: which folders came, moved or left.
+//! Updates the catalogue of stack folders for the target, the commit that a pass deploys.
+//!
+//! With `"discover": "apps/*"` in renew.json, each matching folder is a service, called a *member*
+//! of the catalogue. A commit can thus add, rename and remove services. After
+//! `git mv apps/wiki apps/docs`, a list of folders shows only that `wiki` left and `docs` came.
+//! Acting on that would start `docs` on empty volumes and leave the data of `wiki` behind. So the
+//! stored catalogue remembers the last target, and `Folders::after` compares the two:
+//!
+//! - It lists the stacks of the target, and copies the history of the folders that it knows.
+//! - It keeps the folders that are only out of sight, in a submodule that cannot be fetched, so
+//!   that the next steps do not take them for removed.
+//! - It pairs vanished members with new folders (`note_moves`), by git's rename detection or else
+//!   by the resemblance of their compose files.
+//! - It marks the members that are gone (`note_departures`), with the signs of a mistake, such as
+//!   many leaving at once. This comes last, because a renamed stack that goes on must not count
+//!   towards those signs.
+//!
+//! This happens once in a pass, before the runs, and changes no container. Without `discover`, the
+//! catalogue serves to point out newly pushed folders that no service has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -41,7 +59,8 @@ pub struct Folders<'a> {
 }
 
 impl Folders<'_> {
-    /// Stores the catalogue of the target, and returns it if the configuration lacks its services.
+    /// Stores the catalogue of the target. Returns it if its discovered services differ from those
+    /// of the loaded configuration, which is then out of date.
     ///
     /// # Errors
     /// Fails if git cannot list the target.
@@ -72,6 +91,7 @@ impl Folders<'_> {
         }
     }
 
+    /// Computes the catalogue of the target from the `stored` catalogue of an earlier pass.
     fn after(&self, stored: Option<Catalogue>) -> Result<Catalogue, Problem> {
         let Folders { config, git, choice, .. } = self;
         let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
@@ -82,6 +102,8 @@ impl Folders<'_> {
         });
         let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
         let old = old.or_else(|| self.before_renew());
+        // `since` dates the folders that this target brings. Without an earlier catalogue, no
+        // folder counts as new.
         let since = old.is_some().then(|| self.clients.clock.now());
         let old = old.unwrap_or_default();
         let evidence = &EngineEvidence::new(self.clients, config);
@@ -111,10 +133,11 @@ impl Folders<'_> {
                 Some(known) => (stack.since, stack.moved) = (known.since, known.moved.clone()),
                 None => stack.since = since,
             }
-            // A new stack in the old folder is another stack.
+            // If the former folder holds a stack again, that is another stack: forget the rename.
             stack.moved.take_if(|moved| present.contains(&moved.folder));
         }
-        // What a submodule holds is unknown while it cannot be fetched, and a link may lead there.
+        // The content of a submodule is unknown while it cannot be fetched, and a link may lead
+        // into it. A folder in such a place keeps its entry, or its stack would count as removed.
         let is_unknown = |folder: &String| {
             let is_below = |kind| is_below(listing, &git.base().join(folder), kind);
             !present.contains(folder)
@@ -135,7 +158,7 @@ impl Folders<'_> {
         Ok(catalogue)
     }
 
-    /// Finds the stacks of the target, without their past.
+    /// Finds the stacks of the target, without their dates, renames and departures.
     fn stacks_of_target(
         &self,
         listing: &Listing,
@@ -154,7 +177,9 @@ impl Folders<'_> {
         Ok(found)
     }
 
-    /// The folders of the commit that is checked out, if the first target is another.
+    /// Stands in for a missing catalogue with the folders of the checked-out commit, so that those
+    /// which the first target adds count as new. Applies only without `discover`, and if that
+    /// commit is not the target.
     fn before_renew(&self) -> Option<Catalogue> {
         let head = &self.choice.position.head;
         if self.config.discovers()
@@ -197,8 +222,8 @@ impl Folders<'_> {
         folders
     }
 
-    /// Enters the selected files. One that was a stack `before` stays one, so that a
-    /// typing error takes nothing down.
+    /// Adds the single files that a `discover` pattern of files selects. A file that was a stack
+    /// `before` stays a stack whatever it contains, so that a typing error takes nothing down.
     fn add_stack_files(
         &self,
         Snapshot { listing, links, .. }: &Snapshot<'_>,
@@ -233,8 +258,11 @@ impl Folders<'_> {
         Some(path.strip_prefix(self.git.base()).ok()?.to_str()?.to_owned())
     }
 
-    /// Enters into each new folder the member that has moved there: the one whose compose file git
-    /// sees moved, else one with data that it resembles.
+    /// Notes in each new folder which vanished member was renamed to it.
+    ///
+    /// Git's rename detection for the compose file decides first. Git misses a file that is moved
+    /// and rewritten at once, so a member with data that is still unexplained goes to the new
+    /// folder that resembles it most.
     fn note_moves(
         &self,
         catalogue: &mut Catalogue,
@@ -260,10 +288,13 @@ impl Folders<'_> {
             let record = StateDir::at(&self.config.state_dir).record(&name).ok();
             let Some(moved) = self.origin(&member, record.as_ref()) else { continue };
             let from = self.git.base().join(file_in(&moved.folder, &moved.file));
-            // Of a linked folder, git sees only the link move.
+            // If the folder is a symbolic link, git sees only the link move. So look for a rename
+            // of the file or of any path above it.
             let to = from
                 .ancestors()
                 .find_map(|above| Some(renamed.get(above)?.join(from.strip_prefix(above).ok()?)));
+            // Go up from the file's new path to the new stack, but no further than the file lay
+            // below its old folder.
             let to = to.and_then(|to| {
                 normal(&to)
                     .ancestors()
@@ -289,8 +320,10 @@ impl Folders<'_> {
         Ok(moves)
     }
 
-    /// Describes a member as the earlier place of a stack.
+    /// Describes a vanished member as the earlier place of a renamed stack. If `had_data` is set,
+    /// the new service takes over the state of the member, including a hold or a quarantine.
     fn origin(&self, member: &Member, record: Option<&Record>) -> Option<Moved> {
+        // After two renames without a run in between, the record still names the first place.
         let earlier = member.continues().map(Moved::recorded_file);
         let recorded_as = earlier.filter(|file| {
             record
@@ -298,17 +331,19 @@ impl Folders<'_> {
         });
         let holds_back =
             |it: &Record| it.hold.is_some() || it.went_back && !it.pending.changes.is_empty();
-        // Where that cannot be told, the data guard gets to judge.
+        // If the record or the engine cannot tell, assume data. The data guard, which refuses a
+        // change that would leave data behind, then judges the rename.
         let had_data = record.is_none_or(|it| holds_back(it) || self.has_data(it).unwrap_or(true));
         let folder = member.folder.clone();
-        // A file that it shares with other folders does not move with it.
+        // Track a compose file inside the folder: a shared `../` file does not move with it.
         let own = member.files.iter().find(|name| !name.starts_with("../"));
         let file = own.or(member.files.first())?.clone();
         let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
         Some(Moved { folder, file, had_data, recorded_as, before })
     }
 
-    /// Returns true if a service may have data that its folder or its project leads to.
+    /// Returns true if a service may have data whose location depends on its folder or its project
+    /// name. A project without containers may have some.
     fn has_data(&self, record: &Record) -> Result<bool, Problem> {
         let mut has_data = false;
         for project in record.projects.keys() {
@@ -318,12 +353,15 @@ impl Folders<'_> {
         Ok(has_data)
     }
 
-    /// Marks the members whose compose file is gone, with the number that leave together.
+    /// Marks the members whose compose file is gone, with the facts that make a removal doubtful:
+    /// how many leave together, and whether the stack may only be renamed or misnamed. A doubtful
+    /// removal waits for `renew accept`.
     fn note_departures(&self, catalogue: &mut Catalogue, listing: &Listing, moves: Moves) {
         let Catalogue { folders, members, .. } = catalogue;
         let (mut in_use, mut continued) = (BTreeSet::new(), BTreeSet::new());
         let matched = self.config.matches(&Catalogue::of_folders(folders.clone())).members;
-        // These went to a folder that is selected, but gets no service, as after a clash of names.
+        // The old folders of stacks whose new folder is selected but gets no service, as after a
+        // clash of names. Nothing would replace their containers.
         let stranded: BTreeSet<&String> = (folders.iter())
             .filter(|(folder, _)| {
                 self.config.entry_of(folder).is_some()
@@ -345,7 +383,8 @@ impl Folders<'_> {
                 _ if n_leaving > Extent::FEW_MAX => Extent::Many,
                 _ => Extent::Few,
             };
-            // Consent for some of many is none for the rest.
+            // The extent never shrinks. If five stacks leave and the operator accepts two removals,
+            // the other three still need consent.
             let earlier = member.departure.unwrap_or_default();
             let extent = extent.max(earlier.extent);
             let path = self.git.base().join(&member.folder);
@@ -365,8 +404,10 @@ impl Folders<'_> {
     }
 }
 
-/// Returns true if a container writes below the folder that it was made in, to a volume that goes
-/// with its project, or to a place that an `.env` in that folder may name: git does not move that.
+/// Returns true if a container writes data that a rename would leave behind: below the folder that
+/// it was made in, or in a volume that is anonymous or named after its project. If the folder has
+/// an `.env`, any written place counts, since that file may name the place and git does not move
+/// it.
 fn writes_own_data(container: &Container) -> bool {
     let folder = real(Path::new(container.working_dir.as_deref().unwrap_or("/")));
     written_by(container).iter().any(|data| match data {

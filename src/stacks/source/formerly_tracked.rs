@@ -1,9 +1,12 @@
-//! Decides which files git leaves to the host: those that the target has removed and ignores, as after
-//! `git rm --cached .env`. Changes nothing.
+//! Decides which files stay on the host after they were taken out of git. Changes nothing.
 //!
-//! Such a file keeps its content, so nothing has to wait for a window or an approval. It leaves the index
-//! when the branch moves, and is no difference to the target even before. A plan thus sees the same
-//! working tree as the runs of a sync.
+//! A user runs `git rm --cached .env`, ignores the file and pushes. A plain checkout would delete
+//! the `.env` that the stack needs. So a file that the target commit has removed and ignores is
+//! *formerly tracked*: it stays as an untracked file. Compose files are deleted all the same.
+//!
+//! Such a file keeps its content, so nothing has to wait for a window or an approval. It leaves the
+//! index when the branch moves, and does not count as a difference from the target even before
+//! that. A plan thus sees the same working tree as the runs of a sync.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -25,9 +28,10 @@ const SECTIONS: [&str; 7] =
 /// The formerly tracked files, as they are once the branch is at the target.
 #[derive(Debug, Default)]
 pub struct FormerlyTracked {
-    /// All of their paths, also those that git tracks again.
+    /// The paths of all formerly tracked files, including those that git tracks again.
     pub paths: BTreeSet<String>,
-    /// Those that were still in the index when the pass began, or are in the commit that it stays on.
+    /// The paths that were still in the index when the pass began, or are in the older commit that
+    /// the pass falls back to.
     pub leaving: BTreeSet<String>,
 }
 
@@ -40,15 +44,17 @@ impl FormerlyTracked {
         }
     }
 
-    /// The same for the commit before a `target` that the tree could not reach. That commit may still track
-    /// what the target has untracked by now, which then stays the host's.
+    /// The files for a pass that stays on an older commit, because the tree could not reach
+    /// `target`. The older commit may still track a file that `target` has already untracked. That
+    /// file stays the host's.
     pub fn short_of_target(state: &StateDir, git: &Git<'_>, target: &Commit) -> FormerlyTracked {
         let FormerlyTracked { paths, .. } = FormerlyTracked::stored(state);
         let is_left_out = |path: &&String| matches!(git.content_at(&target.id, path), Ok(None));
         FormerlyTracked { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
     }
 
-    /// The stored files, with those that `target` untracks. `accepted` is the last commit that could be deployed.
+    /// The stored files, plus those that `target` untracks. `accepted` is the last commit that
+    /// could be deployed.
     ///
     /// # Errors
     /// When git fails.
@@ -61,7 +67,8 @@ impl FormerlyTracked {
         differences: &[Move],
     ) -> Result<FormerlyTracked, Problem> {
         let mut formerly_tracked = FormerlyTracked::stored(state);
-        // Files that are gone are forgotten only with a commit, since a settled pass writes nothing.
+        // Files that are gone from the disk are forgotten only when a new commit arrives, since a
+        // pass with nothing to do must write nothing.
         if accepted != Some(target) {
             let moving: BTreeSet<&String> = differences.iter().map(|change| &change.path).collect();
             formerly_tracked
@@ -101,8 +108,9 @@ impl FormerlyTracked {
         differences
     }
 
-    /// A part of the key of a cached model. A commit that only ignores a file which an earlier one has
-    /// removed changes no input of compose, and yet lets it see that file.
+    /// Returns a part of the cache key of a resolved stack. If one commit removes a file and a
+    /// later one ignores it, the later commit changes no input of compose, and yet lets compose see
+    /// the file.
     pub fn key(&self) -> String {
         self.paths.iter().map(KeyText::key_text).collect()
     }
@@ -116,8 +124,9 @@ pub(super) fn has_compose_name(config: &Config, git: &Git<'_>, path: &Path) -> b
         || listed.any(|file| normal(&git.base().join(file)) == path)
 }
 
-/// The files that compose has read for the current releases, as by `include` and `extends`. Mounted files
-/// are left out: the settings of many programs have `services` too.
+/// The files that compose has read for the deployed stacks, for example by `include` and `extends`.
+/// Mounted files are left out: the settings of many programs have a `services` key too, and would
+/// pass for compose files.
 fn compose_inputs(config: &Config, state: &StateDir) -> BTreeSet<String> {
     let mut inputs = BTreeSet::new();
     for service in config.here() {

@@ -1,4 +1,6 @@
-//! Opens the repository with its credentials, and clones it if it is missing. Chooses no commit.
+//! Opens the repository at `repo.dir` with the configured credentials. A sync clones it from
+//! `repo.url` if it is missing, so that a new host needs only its renew.json. A plan clones
+//! nothing, and says what a sync would do.
 
 use std::time::Duration;
 
@@ -70,7 +72,7 @@ pub fn open_or_clone<'a>(
     open(clients, config, deadline)
 }
 
-/// Clones, unless another run does: of all threads and processes one clones, and the others wait.
+/// Clones under a lock, so that of all threads and processes one clones and the others wait.
 fn clone_alone(
     clients: &Clients<'_>,
     config: &Config,
@@ -78,7 +80,7 @@ fn clone_alone(
     deadline: Duration,
 ) -> Result<(), Problem> {
     let repo = &config.repo;
-    // The holder has one deadline for the clone, and one for the checkout.
+    // The holder of the lock may need one deadline for the clone, and one for the checkout.
     let patience = deadline.saturating_mul(2);
     let _lock = CloneLock::take(&repo.dir, patience, (clients.clock, &clients.cancel))?;
     if open(clients, config, deadline).is_err_and(|problem| is_missing(&problem)) {
@@ -123,7 +125,7 @@ pub fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Pro
     clients.engine()?;
     require_same("repo.dir", &config.repo.dir)?;
     require_same("state_dir", &config.state_dir)?;
-    // The engine names a container after its id, unless it is given a name.
+    // A container's hostname is its short id by default, which says nothing about the host.
     if container::id().is_some_and(|id| id.get(..12) == Some(&hostname()))
         && config.depends_on_hostname()
     {
@@ -139,7 +141,7 @@ fn with_push_hint(config: &Config, problem: Problem) -> Problem {
     problem.with_resolution("the first push to this host creates it".to_owned())
 }
 
-/// Returns true if the host has no files to deploy, and has never had any.
+/// Returns true if the host gets its files only by `renew push`, and has never received any.
 pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool {
     let (repo, state) = (&config.repo, StateDir::at(&config.state_dir));
     if !config.push.may_start_blank()

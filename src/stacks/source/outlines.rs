@@ -1,5 +1,10 @@
-//! Recognises a stack whose compose file was moved and rewritten at once, so that git sees no rename.
-//! Reads the text of compose files, and runs no compose.
+//! Recognises a stack whose compose file was moved and rewritten at once, so that git sees no
+//! rename.
+//!
+//! If `apps/wiki` vanishes and `apps/docs` appears with mostly the same images and a compose
+//! service or volume of the same name, `folders` treats that as a rename, which protects the data
+//! of `wiki`. The comparison uses an *outline* of each new folder: the names and words in the text
+//! of its compose files. Compose is not run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,8 +20,8 @@ use crate::text::yaml::Yaml;
 /// A larger compose file is not read.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// What the stack in each of some folders declares, as `service NAME` and `volume KEY`, and each
-/// word of its files as `word TEXT`.
+/// The outline of each folder: what its stack declares, as `service NAME` and `volume KEY`, and
+/// each word of its files, as `word TEXT`.
 #[derive(Default)]
 pub(super) struct Outlines(BTreeMap<String, BTreeSet<String>>);
 
@@ -50,8 +55,9 @@ impl Outlines {
         Ok(outlines)
     }
 
-    /// Removes and returns the folder that shares the most names with a record, if any shares one.
-    /// Unrelated stacks share names such as `db`, so it also has to name most of the same programs.
+    /// Removes and returns the folder that shares the most names of compose services and volumes
+    /// with the `record` of a vanished service, if any shares a name. Unrelated stacks share names
+    /// such as `db`, so the folder must also mention more than half of the recorded images.
     pub fn take_most_like(&mut self, record: &Record) -> Option<String> {
         let mut recorded: BTreeSet<String> =
             record.services().map(|(key, _)| format!("service {}", key.service)).collect();
@@ -76,7 +82,8 @@ fn program((key, past): (ServiceKey, &ServiceRecord)) -> String {
     format!("word {}", name.unwrap_or_default())
 }
 
-/// The readable file at which a path of the tree ends.
+/// Follows the links along a path of the tree, and returns the file at its end unless that is too
+/// large to read.
 pub(super) fn file_at<'l>(
     path: &Path,
     listing: &'l Listing,
@@ -87,7 +94,7 @@ pub(super) fn file_at<'l>(
     (is_file && entry.size <= FILE_BYTES_MAX).then_some(entry)
 }
 
-/// The entry at which a path of the tree ends.
+/// Follows the links along a path of the tree, and returns the entry at its end.
 pub(super) fn entry_at<'l>(
     path: &Path,
     listing: &'l Listing,

@@ -1,5 +1,10 @@
-//! Maps paths and compose services to the services that own them. A path that a service uses moves
-//! with that service's run; any other path follows the branch.
+//! Maps paths of the repository, and compose services, to the services that own them.
+//!
+//! If `shop` mounts `shop/nginx.conf`, that file may change only in the run of `shop`, together
+//! with its containers. A path that no service uses follows the branch at once. A pass builds the
+//! map from the records (the state files of the services), and each run adds the paths that its
+//! stacks use in the new commit. The map also tells a run what it shares with other services:
+//! containers, writable mounts, and files with which another service has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -29,7 +34,8 @@ pub struct Ownership {
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The services that have begun to deploy each compose service, and have not verified it.
     begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
-    /// The services that had each compose service, which has left git and still has containers.
+    /// For each compose service that has left git and still has containers, the services that had
+    /// it.
     left: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// The names of the containers whose namespaces or volumes each service shares.
     parents: Arc<BTreeMap<String, BTreeSet<String>>>,
@@ -37,7 +43,8 @@ pub struct Ownership {
     failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
     config: Option<PathBuf>,
-    /// The paths that containers of removed services mount. They move only with another service.
+    /// The paths that are mounted by containers of services which have left the configuration.
+    /// These paths move only if a present service uses them too.
     kept: BTreeSet<String>,
     /// The paths that containers can write.
     writable: Arc<WritableMounts>,
@@ -54,11 +61,12 @@ pub struct FailedFile {
     pub path: String,
     /// A commit with the content that failed.
     pub failed_commit: String,
-    /// A commit with the content that it went back to.
+    /// A commit with the content that the service went back to.
     pub good_commit: String,
 }
 
-/// Lists the mounted paths that changed in the quarantined targets of a service.
+/// Lists the mounted paths that differ between the current release of a service and its quarantined
+/// (failed) versions.
 pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
     let mut files = Vec::new();
     for (key, good) in record.services() {
@@ -184,9 +192,10 @@ impl Ownership {
         Arc::clone(&self.writable)
     }
 
-    /// As [`WritableMounts::add`].
+    /// Adds the `sources` of a service's writable mounts, as [`WritableMounts::add`] does.
     pub fn add_writable(&mut self, service: &str, sources: Vec<PathBuf>, top: &Path) {
-        // The runs of a round share the list, and a settled one has nothing to add.
+        // The runs of a round share the list. Copy it only for a new entry, which a service without
+        // changes never has.
         for source in sources {
             let path = inside(&source.to_string_lossy(), top);
             if path.is_some_and(|path| !self.writable.writers(&path).contains(service)) {
@@ -195,7 +204,7 @@ impl Ownership {
         }
     }
 
-    /// Notes the containers with which those of a record share something.
+    /// Notes the containers whose namespaces or volumes the containers in a `record` share.
     pub fn add_parents(&mut self, service: &str, record: &Record) {
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
         for version in record.services().map(|(_, past)| past).chain(begun) {
@@ -230,7 +239,8 @@ impl Ownership {
         overlaps(&files.map(|file| file.path.clone()).collect(), path)
     }
 
-    /// Replaces the failed files of a service. Returns the other services that this concerns.
+    /// Replaces the failed files of a service. If the list changes, returns the other services that
+    /// use a file of the old or the new list.
     pub fn set_failed(&mut self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
         let before = Arc::make_mut(&mut self.failed).insert(service.to_owned(), files.clone());
         let (before, mut others) = (before.unwrap_or_default(), BTreeSet::new());
@@ -246,8 +256,9 @@ impl Ownership {
         self.recorded.get(compose_service).map_or(&[], Vec::as_slice)
     }
 
-    /// Like [`Ownership::recorded_owners`], or else the services whose first start of it is not
-    /// verified. Its containers exist by then. An orphan belongs to the service that had it.
+    /// The services that own the containers of a compose service: [`Ownership::recorded_owners`],
+    /// or else the services that have started it for the first time and not yet verified it. An
+    /// orphan belongs to the service that had it.
     pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
         let owners = self.recorded.get(compose_service).or(self.begun.get(compose_service));
         owners.or(self.left.get(compose_service)).map_or(&[], Vec::as_slice)
@@ -309,7 +320,7 @@ fn mounts_from(
     folders: &BTreeSet<String>,
     top: &Path,
 ) -> Vec<ContainerMount> {
-    // An engine that does not answer fails the runs.
+    // An error of the engine can be ignored here, since it fails the runs anyway.
     let made_in = |folder| clients.engine().ok()?.made_in(&top.join(folder)).ok();
     folders.iter().filter_map(made_in).flatten().flat_map(|it| it.mounts).collect()
 }

@@ -1,4 +1,8 @@
-//! Decides between a pushed commit and the remote branch. Moves no file.
+//! Decides between the remote branch and a commit that an operator has sent with `renew push`.
+//!
+//! A host can get commits in both ways. If it simply followed the branch, the next fetch would undo
+//! a pushed hotfix. So the push stays the commit to deploy until the branch moves to a commit that
+//! the push does not contain. `push.follow` can restrict a host to one of the two.
 
 use crate::config::{Config, PushFollow, Repo};
 use crate::git::{self, Commit, Git, RemotePreview, TreePosition};
@@ -72,7 +76,8 @@ pub fn wanted(
     Ok(if remains { Commit { id: push.commit.clone(), tree: push.tree.clone() } } else { tip })
 }
 
-/// Forgets the push once the branch has taken over. The tree follows `target`, which was not refused.
+/// Forgets the push once the branch has taken over. `target` is the commit that the working tree
+/// follows, and must not have been refused.
 ///
 /// # Errors
 /// Fails if the state cannot be read or written.

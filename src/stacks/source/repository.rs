@@ -1,5 +1,10 @@
-//! Locks the repository for a sync, removes the stale locks of a killed git, and fetches damaged
-//! objects again. A plan does none of this.
+//! Locks the repository for a sync, and repairs what a crash has left in it.
+//!
+//! Only one renew at a time may change the clone. Whoever takes the lock first cleans up after a
+//! killed run: its git process, its lock files and its half-finished checkout. `with_repair`
+//! retries work after it has removed a stale git lock or fetched damaged objects again. A pass of
+//! the daemon does not block its worker on a busy lock for long: it *parks*, and a doorbell wakes
+//! it. A plan does none of this.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -82,7 +87,8 @@ impl Repository<'_> {
         self.take_or_park(wait).map(drop)
     }
 
-    /// Takes the lock without blocking. Returns `None` if waiting longer is of no use.
+    /// Takes the lock without blocking, or halts the pass so that it tries again later. Returns
+    /// `None` if waiting longer is of no use.
     fn take_or_park(&self, wait: &mut LockWait) -> Resumable<Option<Lock>> {
         let waits = (self.clock, self.cancel);
         let Some(doorbell) = self.doorbell else {

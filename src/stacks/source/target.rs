@@ -1,5 +1,22 @@
-//! Fetches and chooses the target commit of a pass. A refused commit never stops healing: the last
-//! accepted commit remains the target.
+//! Chooses the target of a pass: the commit that its runs deploy.
+//!
+//! The target is usually the newest commit of the branch, but that commit may be unusable. Suppose
+//! that `repo.allowed_signers` is set, somebody pushes an unsigned commit, and then `db` crashes.
+//! The commit must not be deployed, and `db` must still be healed. So a refusal does not end the
+//! pass: the last accepted commit (the *fallback*) stays the target, and the reason is reported.
+//!
+//! `fetch_and_choose` fetches, and picks the branch or a commit that came by `renew push`.
+//! `choose_commit` then checks that commit in this order:
+//!
+//! - The *deploy rules* (`allowed_signers`, `fast_forward_only`) come first, so that the files of
+//!   an untrusted commit are not even listed.
+//! - The branch must not have lost commits since a restore of data.
+//! - The paths of the commit must be valid, before git compares any of them with the disk.
+//! - The working tree must have no unfinished merge, and no untracked file in the way.
+//!
+//! No file moves here. The caller calls `save_accepted` only after the working tree has followed
+//! the target, and `fall_back` if it could not. So a commit that cannot be checked out is not
+//! stored as accepted.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,20 +49,22 @@ pub struct TargetChoice {
     pub target: Commit,
     /// The paths in which the working tree differs from the target, if already listed.
     pub differences: Option<Arc<Vec<Move>>>,
-    /// The written files, once they have been taken out of those paths.
+    /// The tracked files that were written in a writable mount and stay as they are. `None` until
+    /// they have been taken out of `differences`.
     pub(crate) kept: Option<Arc<Vec<Move>>>,
     /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
     /// The paths of the target, if validation had to list them.
     pub listing: CheckedListing,
-    /// The files that git leaves to the host.
+    /// The files that were taken out of git, and stay on the host as untracked files.
     pub(crate) formerly_tracked: Arc<FormerlyTracked>,
     /// The commit to stay on if the working tree cannot move to the target.
     fallback: Option<Commit>,
 }
 
 impl TargetChoice {
-    /// Chooses the fallback commit, because the target was `refused`.
+    /// Switches to the fallback commit, because the working tree could not move to the target.
+    /// `refused` is the reason.
     ///
     /// # Errors
     /// Returns `refused` if there is no fallback.
@@ -57,6 +76,8 @@ impl TargetChoice {
     ) -> Result<TargetChoice, Problem> {
         let choice =
             TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
+        // A choice without differences is a fallback already. Any other may have untracked files
+        // before its move failed, and those must not be overwritten from the fallback.
         if self.differences.is_none() {
             return Ok(choice);
         }
@@ -103,7 +124,8 @@ pub fn fetch_and_choose(
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
         || repository.with_repair(lock, |git| git::worktree::position::read(git, remote, branch));
-    // Proving a tree clean may take a walk over it, and one that has to move is walked anyway.
+    // Try the shortcut for a clean, up-to-date ("settled") tree only if no move is expected. The
+    // proof may take a walk over all files, and a tree that has to move is walked anyway.
     let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
     let settled =
         if has_to_move { None } else { clean_tree::position(config, state, repository.git) };
@@ -131,9 +153,10 @@ pub fn fetch_and_choose(
     });
     let choice =
         choice.or_else(|problem| stay_after(problem, config, state, repository.git, &position))?;
-    // Saving the final position spares the next pass a git process.
+    // Store the target with its tree id, which spares the next pass a git process.
     let Commit { id, tree } = &choice.target;
-    // A saved commit is not validated again, so only a valid one may be saved.
+    // A stored commit is not validated again, so it must be neither refused nor listed only in
+    // part.
     let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
     let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
     if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
@@ -143,8 +166,8 @@ pub fn fetch_and_choose(
     Ok((choice, fetched))
 }
 
-/// Stays on the last accepted commit after git has failed in the working tree, as on a filter whose
-/// program is missing. Any other problem is passed on.
+/// Stays on the last accepted commit after git has failed in the working tree, for example on a
+/// filter whose program is missing. Any other problem is passed on.
 fn stay_after(
     problem: Problem,
     config: &Config,
@@ -162,9 +185,11 @@ fn stay_after(
 }
 
 /// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
-/// to date after the rules are switched off, because they may be switched on again.
+/// to date after the rules are switched off, because they may be switched on again. Also forgets a
+/// `renew push` that the branch has overtaken.
 pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
-    // A branch that has grown since a restore was not part of that data.
+    // If the branch has grown since a restore of data, the restore has not set the repository back,
+    // and `moved_back_after_restore` has nothing left to guard against.
     if choice.refused.is_none()
         && choice.position.upstream.as_ref() == Some(&choice.target)
         && commits::restored(state).is_some_and(|(tip, _)| tip != choice.target.id)
@@ -196,8 +221,9 @@ pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem>
     Ok(position)
 }
 
-/// Chooses between `tip`, the commit of the branch, and a push; then as [`choose_commit`]. `known`
-/// gives the differences between the working tree and `tip`, if the caller has them.
+/// Chooses between `tip`, the commit of the branch, and a commit that came by `renew push`, and
+/// checks the winner with [`choose_commit`]. `known` gives the differences between the working tree
+/// and `tip`, if the caller has them.
 ///
 /// # Errors
 /// As [`choose_commit`].
@@ -232,7 +258,8 @@ pub fn choose_commit(
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
     let refuse = |problem| TargetChoice::from_fallback(state, position, fallback.as_ref(), problem);
-    // A push has passed the rules on arrival, and the branch need not build on it.
+    // A commit from `renew push` has passed the rules on arrival, so it is not checked again. The
+    // branch need not build on it: a fast-forward counts from the commit accepted before the push.
     let last = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
     if has_rules(config)
         && push.is_none_or(|push| push.commit != wanted.id)
@@ -278,8 +305,10 @@ pub fn choose_commit(
     })
 }
 
-/// Refuses a branch that lacks what it had before a restore of data. That data may have been the
-/// repository, and all other services would go back with it.
+/// Refuses a branch that lacks commits which it had before a restore of data.
+///
+/// The restored data may have held the remote repository itself, as when the host runs its own git
+/// server. Following the branch would then take all other services back in time as well.
 fn moved_back_after_restore(
     state: &StateDir,
     git: &Git<'_>,
@@ -311,8 +340,9 @@ fn has_rules(config: &Config) -> bool {
 
 /// Returns the commit to stay on after a refusal.
 ///
-/// Under deploy rules HEAD is not trusted, since a person or a fresh clone may have put it there.
-/// It qualifies only if it passes the rules or was deployed before they were set.
+/// That is the last `accepted` commit, or else HEAD. Under deploy rules HEAD is not trusted, since
+/// a person or a fresh clone may have put it there. It qualifies only if it passes the rules or was
+/// deployed before they were set.
 fn fallback_commit(
     config: &Config,
     state: &StateDir,

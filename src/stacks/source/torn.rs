@@ -1,5 +1,9 @@
-//! Notes the containers that have started on a torn file, so that the runs of their services recreate
-//! them once it is repaired. Repairs nothing itself.
+//! Notes the containers that have started on a torn file. Repairs nothing itself.
+//!
+//! A file is *torn* if a power cut let its name reach the disk, but not its content. After the
+//! reboot, docker may start `web` on an empty `nginx.conf`, and repairing the file does not make
+//! `web` read it again. So the container is noted before the repair, and the run of its service
+//! recreates it afterwards.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +21,7 @@ use crate::sys::disk::fs::real;
 use crate::sys::disk::lock::Lock;
 use crate::sys::time::marks::host_booted_at;
 
-/// The look for containers on torn files, under the repository lock.
+/// Searches for containers that have started on torn files, under the repository lock.
 pub(super) struct Witness<'a> {
     pub clients: &'a Clients<'a>,
     pub state: StateDir,
@@ -52,7 +56,8 @@ impl Witness<'_> {
         let (containers, mut all) = (engine.all_compose_containers()?, known.clone());
         for file in torn {
             let path = file.strip_prefix(top).unwrap_or(file).to_string_lossy();
-            // If it cannot be repaired, its containers are still recreated only once.
+            // A file is noted only once, so that its containers are recreated only once even if the
+            // file cannot be repaired.
             let is_known = all.iter().any(|it| it.path == path && it.is_in(top));
             let Some(mut entry) = TornFile::at(top, &path).filter(|_| !is_known) else { continue };
             for container in containers.iter().filter(|it| mounts(it, top, file)) {
@@ -71,13 +76,13 @@ impl Witness<'_> {
     }
 }
 
-/// The commits at which the files of some compose service may have stayed.
+/// The commits from which the mounted files of the deployed compose services come.
 fn released_commits(state: &StateDir) -> BTreeSet<String> {
     let mut commits = BTreeSet::new();
     for record in state.recorded().iter().filter_map(|name| state.record(name).ok()) {
         commits.extend(record.services().map(|(_, it)| it.files_commit(&record.commit).to_owned()));
     }
-    // An empty name would mean the index.
+    // Git would take an empty commit id to mean the index.
     commits.remove("");
     commits
 }
@@ -91,8 +96,8 @@ fn mounts(container: &Container, top: &Path, file: &Path) -> bool {
 /// Returns true if the engine has started a container again since a file was `written`. A first start
 /// does not count: a program may empty its own file when it stops, and would be recreated for ever.
 ///
-/// A board without a clock boots in the past, so that its times cannot be compared. But whatever runs
-/// has started after the boot.
+/// A board without a clock boots in the past, so its times cannot be compared. But if the file is
+/// from before the boot, every running container has started after it was written.
 fn has_started_on(seen: &Inspected, written: DateTime<Utc>, now: DateTime<Utc>) -> bool {
     let booted = host_booted_at(now);
     let is_from_before_boot = !(booted..=now).contains(&written);

@@ -1,5 +1,9 @@
-//! The paths in which the working tree differs from the target, as a pass knows them between two moves. Moves
-//! nothing.
+//! Caches the list of paths in which the working tree differs from the target commit.
+//!
+//! The runs of a pass ask for this list many times, and git may have to walk the whole tree to make
+//! it. So the list is kept until files may have changed. It is split in two: the paths that are to
+//! be checked out (`moves`), and tracked files that a container has written and that stay (`kept`,
+//! see `written`). Nothing is checked out here.
 
 pub mod written;
 
@@ -25,7 +29,7 @@ pub struct TreeDiff<'a> {
     pub(super) memory: &'a RefCell<DiffMemory>,
 }
 
-/// What a pass keeps of the comparison.
+/// The cached comparison of a pass.
 #[derive(Default)]
 pub(super) struct DiffMemory {
     known: Known,
@@ -38,17 +42,18 @@ enum Known {
     Nothing,
     /// Git has failed to list the paths.
     Failed,
-    /// They are as git has listed them, with the data among them.
+    /// The paths as git has listed them, with the written files still among them.
     Listed(Arc<Vec<Move>>),
+    /// The paths, with the written files set apart.
     Sorted(Differences),
 }
 
 /// The paths in which the working tree differs from a commit.
 #[derive(Clone, Default)]
 pub struct Differences {
-    /// Those that are to move.
+    /// The paths that are to be checked out.
     pub moves: Arc<Vec<Move>>,
-    /// The written files that are right as they are.
+    /// The tracked files that were written in a writable mount, and stay as they are.
     pub kept: Arc<Vec<Move>>,
 }
 
@@ -86,8 +91,8 @@ impl TreeDiff<'_> {
         Ok(found)
     }
 
-    /// The same for a mere question, which does not try a failing git again. The error comes when files are
-    /// to move.
+    /// Like `get`, for callers that only ask a question: it returns no paths after an error, and
+    /// does not try a failing git again. The error is reported when files are to move.
     pub(super) fn get_or_none(&self) -> Differences {
         if matches!(self.memory.borrow().known, Known::Failed) {
             return Differences::default();
@@ -95,12 +100,12 @@ impl TreeDiff<'_> {
         self.get().unwrap_or_default()
     }
 
-    /// Has git asked again, because files may have changed.
+    /// Drops the cached list, because files may have changed.
     pub(super) fn forget(&self) {
         self.replace(Known::Nothing);
     }
 
-    /// Takes this list in place of git's.
+    /// Caches a list that the caller has derived, so that git need not be asked.
     pub(super) fn assume(&self, listed: Vec<Move>) {
         self.replace(Known::Listed(Arc::new(listed)));
     }

@@ -1,4 +1,9 @@
-//! Paths of the working tree that still differ from the target, and their effect on mounts. Pure.
+//! The paths of the working tree that still differ from the target commit, and their effect on
+//! mounts.
+//!
+//! A file stays at its old version while the change of its service waits. A container that is
+//! created meanwhile mounts the old `nginx.conf`, and the service's record has to say so, or the
+//! pending change would be forgotten. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

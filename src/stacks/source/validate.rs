@@ -1,4 +1,7 @@
-//! Validates the tree of a commit, which is untrusted input. Deploys nothing.
+//! Validates the paths of a commit before any is used, since a commit is untrusted input.
+//!
+//! Listing the tree refuses paths that git would not create. In addition, the state directory may
+//! lie inside the working tree, and a commit must not be able to overwrite it.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,17 @@
-//! Moves the working tree to the target: unused paths at once, the others in the run of a service
-//! that uses them. Changes no container.
+//! Checks out the target (the commit to deploy) path by path. Changes no container.
+//!
+//! Containers mount files from the working tree. Suppose that a commit changes `README.md` and
+//! `shop/nginx.conf` while the window of `shop` is closed: `git pull` would give the old `web` the
+//! new configuration. So paths "move", that is, get the content of a commit, in separate steps:
+//!
+//! - `follow_branch` moves the branch and the paths that no service uses, such as `README.md`. It
+//!   comes before all runs, because it may bring a `renew.json` with other services.
+//! - `move_files` moves `nginx.conf` in the run of `shop`, right before its containers change.
+//! - `move_back` restores the old `nginx.conf` if that change fails. The branch stays where it is.
+//!
+//! Local edits are saved before a move. Two kinds of files belong to the host and stay: *written*
+//! files (tracked, but changed in a writable mount) and *formerly tracked* ones (taken out of git).
+//! Such a file is *contested* if the target has other content for it.
 
 mod local_work;
 mod untracking;
@@ -30,12 +42,12 @@ pub enum Moving {
     /// No files: the changes of the service are deferred, or it is only observed.
     #[default]
     Nothing,
-    /// All but these, whose compose services wait or are only observed.
+    /// All files except these, whose compose services wait or are only observed.
     AllBut(BTreeSet<String>),
 }
 
 impl Moving {
-    /// The same, without these further paths.
+    /// Adds `paths` to the files that have to stay.
     #[must_use]
     pub fn except<'p>(mut self, paths: impl IntoIterator<Item = &'p String>) -> Moving {
         if let Moving::AllBut(staying) = &mut self {
@@ -82,7 +94,7 @@ pub struct Worktree<'a> {
     diff: RefCell<DiffMemory>,
 }
 
-/// The knowledge of a [`Worktree`], kept while its pass waits.
+/// What a [`Worktree`] has learned, kept without its borrows while the pass waits.
 pub struct TreeMemory {
     position: TreePosition,
     ownership: Ownership,
@@ -132,7 +144,7 @@ impl<'a> Worktree<'a> {
         TreeMemory { position: self.position.into_inner(), ownership, diff }
     }
 
-    /// Continues where an earlier value for the same choice ended.
+    /// Takes back the `memory` of an earlier `Worktree` for the same target, after a wait.
     pub fn recall(&self, memory: TreeMemory) {
         self.position.replace(memory.position);
         self.ownership.replace(memory.ownership);
@@ -144,7 +156,7 @@ impl<'a> Worktree<'a> {
         self.position.borrow().clone()
     }
 
-    /// Returns the choice as a pass that began now would make it.
+    /// Returns the choice of target, updated by the moves so far, for other passes to reuse.
     ///
     /// # Errors
     /// Fails if git cannot compare the files.
@@ -165,7 +177,7 @@ impl<'a> Worktree<'a> {
         }
     }
 
-    /// The comparison with the target.
+    /// Returns the cached comparison of the working tree with the target.
     pub fn diff(&self) -> TreeDiff<'_> {
         let Worktree { config, state, git, choice, ownership, diff, .. } = self;
         TreeDiff { config, state, git, choice, ownership, memory: diff }
@@ -176,12 +188,12 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow()
     }
 
-    /// As [`Ownership::add_parents`].
+    /// Notes the containers whose namespaces or volumes those of the service share.
     pub fn add_parents(&self, service: &str, record: &Record) {
         self.ownership.borrow_mut().add_parents(service, record);
     }
 
-    /// As [`Ownership::set_failed`].
+    /// Replaces the files with which a service has failed. Returns the other services affected.
     pub fn set_failed_files(&self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
         self.ownership.borrow_mut().set_failed(service, files)
     }
@@ -236,7 +248,7 @@ impl<'a> Worktree<'a> {
         here.peek().is_some() && here.all(Service::is_observed)
     }
 
-    /// Registers `paths` for a service, and returns its paths that still differ from the target.
+    /// Notes that a service uses `paths`, and returns its paths that still differ from the target.
     ///
     /// # Errors
     /// Fails if git fails.
@@ -251,12 +263,12 @@ impl<'a> Worktree<'a> {
             changes => changes?,
         };
         let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
-        // A contested file may never move, so a service that has let go of it must not wait for that.
+        // A contested file may never move, so a service waits for it only if it is among `paths`.
         let used = used.filter(|change| change.written.is_none() || covers(&paths, &change.path));
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
 
-    /// Selects the `unmoved` paths that a service cannot move.
+    /// Selects the `unmoved` paths that cannot move: they are contested, or permission is lacking.
     pub(crate) fn denied(&self, service: &str, unmoved: &Unmoved) -> Vec<String> {
         let changes = self.diff().moves_for(service);
         let denied = changes.iter().filter(|it| it.cannot_move() && unmoved.0.contains(&it.path));
@@ -287,11 +299,11 @@ impl<'a> Worktree<'a> {
         }
         let Some(repository) = &self.repository else { return Ok(()) };
         let lock = repository.lock()?;
-        // Files and containers change together.
+        // From here on a stop request waits, so that new files do not stay under old containers.
         if !self.clients.stop.may_change() {
             return Err(Problem::interrupted());
         }
-        // The pulls may have taken minutes.
+        // Image pulls may have taken minutes, in which a container may have written a due file.
         if self.diff().has_writable(&due) {
             self.diff().forget();
         }
@@ -306,8 +318,9 @@ impl<'a> Worktree<'a> {
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
-            // Without the lock, git could fail on a file that another run is just replacing.
-            // An error comes again when the differences are needed.
+            // Compare again while the lock is held: later, git could fail on a file that another
+            // run is just replacing. An error is ignored, since it recurs when the differences are
+            // needed.
             let _ = self.differences();
         }
         if !large.is_empty() {
@@ -323,9 +336,9 @@ impl<'a> Worktree<'a> {
             && !change.cannot_move()
     }
 
-    /// Restores `paths` from an earlier commit, except those that another service uses. A torn file,
-    /// and one that this service has failed with, is restored all the same. A formerly tracked file stays the host's, and
-    /// so does a written one.
+    /// Restores `paths` from an earlier commit. A path that another service uses stays, unless this
+    /// service has failed with it or a power cut has torn it. Formerly tracked and written files
+    /// stay too, except a written file that the service may replace (see `with_consents`).
     ///
     /// # Errors
     /// As [`Worktree::follow_branch`], or the commit is not there any more.
@@ -347,9 +360,9 @@ impl<'a> Worktree<'a> {
         };
         self.recover_checkout()?;
         let list = || git::worktree::differences::list(self.git, &target);
-        // Another run may just have replaced a file.
+        // Git can fail on a file that another run is just replacing, so retry under the lock.
         let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
-        // A later pass may have untracked more while this run was parked.
+        // Read the list anew: a later pass may have untracked more files while this run waited.
         let formerly_tracked = FormerlyTracked::stored(self.state);
         let Differences { moves, kept } =
             self.diff().sort(&target, Arc::new(formerly_tracked.adjust(self.git, changes)))?;
@@ -370,6 +383,7 @@ impl<'a> Worktree<'a> {
                 moving.push(change);
             }
         }
+        // A formerly tracked file that the old commit lacks is untracked again, not deleted.
         let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) =
             moving.into_iter().partition(|change| {
                 change.to.is_none() && formerly_tracked.paths.contains(&change.path)
@@ -393,6 +407,7 @@ impl<'a> Worktree<'a> {
         );
         let files = if count == 1 { "file" } else { "files" };
         log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
+        // `go_back` leaves the index to be corrected, which a move of no files does.
         let behind = self.diff().get()?;
         self.move_tree(self.git, &[], &Vec::from_iter(behind.all()))?;
         Ok(())
@@ -415,6 +430,7 @@ impl<'a> Worktree<'a> {
         self.clients.clock.now().format("%Y%m%dT%H%M%S%.3fZ").to_string().replace('.', "-")
     }
 
+    /// Checks out `moving`, leaves `staying` on disk as it is, and sets the branch to the target.
     fn move_tree(
         &self,
         git: &Git<'_>,
@@ -457,13 +473,13 @@ impl<'a> Worktree<'a> {
         Ok(self.diff().get()?.moves)
     }
 
-    /// The same for one service, to which a written file is no obstacle if it has a consent.
+    /// Like `differences`, but a written file may move if this service may replace it.
     fn differences_for(&self, service: &str) -> Result<Arc<Vec<Move>>, Problem> {
         Ok(self.diff().with_consents(service, self.differences()?))
     }
 
-    /// Returns a note for each changed path that a service shares with others. Such a path moves
-    /// with the first of them.
+    /// Returns a note for each changed path that a service shares with others. Such a path changes
+    /// for all of them as soon as the first moves its files.
     pub fn shared_paths(&self, service: &str, paths: BTreeSet<String>) -> Vec<String> {
         let Ok(changes) = self.differences() else { return Vec::new() };
         self.ownership.borrow_mut().add(service, paths);

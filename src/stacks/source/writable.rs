@@ -1,4 +1,7 @@
-//! The parts of the working tree that containers can write. Changes nothing.
+//! Knows which parts of the working tree containers can write.
+//!
+//! A changed tracked file in such a mount is data and is kept, while an edit anywhere else is saved
+//! and reset to git's content. `tree_diff::written` makes that decision from this list.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,8 +11,9 @@ use crate::stacks::model::{Model, inside};
 use crate::state::Record;
 use crate::state::repository::written_files::WrittenFiles;
 
-/// The writable mounts in the working tree. One of the whole tree, or of a folder above it, is not among
-/// them: backups and file managers have those, and it would make data of every edit.
+/// The writable mounts in the working tree. A mount of the whole tree, or of a folder above it,
+/// does not count: backup tools and file managers have such mounts, and every edit would become
+/// data.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct WritableMounts {
     /// The services that can write each path, and all below it.
@@ -17,7 +21,8 @@ pub struct WritableMounts {
 }
 
 impl WritableMounts {
-    /// Adds the `sources` of a service's writable mounts, which have no links. `top` is the working tree.
+    /// Adds the `sources` of a service's writable mounts, whose links must be resolved already.
+    /// `top` is the root of the working tree.
     pub fn add(&mut self, service: &str, sources: impl IntoIterator<Item = PathBuf>, top: &Path) {
         for path in sources.into_iter().filter_map(|source| inside(source.to_str()?, top)) {
             self.writers.entry(path).or_default().insert(service.to_owned());
@@ -35,8 +40,9 @@ impl WritableMounts {
         }
     }
 
-    /// Adds the files that were `written` in a mount which may have left since. They are data until their
-    /// writer mounts them read-only, which `is_mounted` tells for a service and a path.
+    /// Adds the files that were `written` in a mount which may have been dropped since. Such a file
+    /// stays data until its writer mounts it read-only. `is_mounted` tells whether a service still
+    /// mounts a path, in which case the mode of that mount decides.
     pub fn add_former(&mut self, written: WrittenFiles, is_mounted: impl Fn(&str, &str) -> bool) {
         for (path, mut services) in written {
             services.retain(|service| !is_mounted(service, &path));

@@ -1,10 +1,14 @@
-//! Keeps the tracked files that have been written in a writable mount: they are data.
+//! Protects *written* files: tracked files that were changed in a writable mount, and so are data.
 //!
-//! Git often has a placeholder of such a file, because docker makes a folder for a missing one. While the
-//! target has the version that was put there last, the file is no difference at all, so no later step can
-//! move it or take it for drift. If the target has yet another version, the file is contested: it is a
-//! difference that cannot move without a consent. If the target lacks it, it is formerly tracked, and a revert
-//! of that finds it as it was.
+//! Git often has a placeholder for such a file, such as an empty `acme.json` in which a proxy
+//! stores its certificates, because docker makes a folder for a missing file. The fate of the file
+//! depends on the target commit:
+//!
+//! - If the target has the version that was checked out last, the file is *kept*. It is no
+//!   difference at all, so no later step can replace it or take it for drift.
+//! - If the target has yet another version, the file is *contested*. It is a difference that cannot
+//!   be checked out without a *consent*, such as `renew accept`.
+//! - If the target lacks the file, it stays as an untracked file, and a revert finds it as it was.
 //!
 //! What compose or renew reads is never data, or a container could change its own definition.
 
@@ -28,7 +32,7 @@ use crate::state::{Resolved, ServiceRecord};
 use crate::sys::disk::lock::Lock;
 use crate::sys::disk::path::normal;
 
-/// The files by which git treats others.
+/// The files that tell git how to treat other files.
 const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];
 
 /// What the runs of a pass have found out and done about written files.
@@ -36,17 +40,18 @@ const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];
 pub(super) struct WrittenMemory {
     /// The files that compose reads for the target.
     inputs: BTreeSet<String>,
-    /// The fingerprints that each service has accepted.
+    /// For each service, the fingerprints of the conflicts that have been accepted.
     consents: BTreeMap<String, BTreeSet<String>>,
-    /// The files in writable mounts to which this pass has given another version. What is written there before
-    /// the verdict belongs to that version, and must not keep the old one from coming back.
+    /// The files in writable mounts that this pass has replaced with another version. What a
+    /// container writes there before the change is verified belongs to that version, and must not
+    /// keep a rollback from restoring the old version.
     replaced: BTreeSet<String>,
 }
 
 /// The written files that the target removes, each with the id of the version that was put there.
 pub type RemovedData = BTreeMap<String, String>;
 
-/// A written file for which the target has yet other content.
+/// A contested file: the host has written it, and the target has a new version of it.
 pub struct Conflict {
     pub path: String,
     /// What a consent names: the file, and the version that is to replace it.
@@ -55,6 +60,7 @@ pub struct Conflict {
 
 impl TreeDiff<'_> {
     /// Notes what a service can write at the target, and the `inputs` that compose reads for it.
+    /// Drops the cached comparison if this changes which files count as written.
     pub fn learn_mounts(&self, service: &str, sources: Vec<PathBuf>, inputs: BTreeSet<String>) {
         let before = self.ownership().writable();
         self.ownership.borrow_mut().add_writable(service, sources, self.git.top());
@@ -73,7 +79,7 @@ impl TreeDiff<'_> {
         self.memory.borrow_mut().written.inputs.extend(inputs);
     }
 
-    /// Notes what a service has `accepted`.
+    /// Notes the fingerprints of the conflicts that have been `accepted` for a service.
     pub fn learn_consents(&self, service: &str, accepted: &BTreeSet<String>) {
         self.memory.borrow_mut().written.consents.insert(service.to_owned(), accepted.clone());
     }
@@ -93,7 +99,8 @@ impl TreeDiff<'_> {
         files
     }
 
-    /// Returns true if a file that a release has from git has become the host's.
+    /// Returns true if a file that came from git has become the host's: it is written or formerly
+    /// tracked.
     pub fn is_data(&self, path: &str) -> bool {
         self.written_where(|_| true).contains(path)
             || FormerlyTracked::stored(self.state).paths.contains(path)
@@ -109,7 +116,7 @@ impl TreeDiff<'_> {
             .collect()
     }
 
-    /// Returns true if only a consent lets a service replace a file.
+    /// Returns true if a file is contested, and the service has no consent to replace it.
     pub fn awaits_consent(&self, service: &str, path: &str) -> bool {
         let changes = self.moves_for(service);
         changes.iter().any(|change| change.path == path && change.written.is_some())
@@ -136,22 +143,23 @@ impl TreeDiff<'_> {
         removed.filter_map(|it| Some((it.path.clone(), it.last_put.clone()?.oid))).collect()
     }
 
-    /// Has git asked again if this pass has replaced a file in a writable mount. An old container may have
-    /// written it again while it stopped.
+    /// Drops the cached comparison if this pass has replaced a file in a writable mount. An old
+    /// container may have written the file again while it stopped.
     pub fn forget_if_replaced(&self) {
         if !self.memory.borrow().written.replaced.is_empty() {
             self.forget();
         }
     }
 
-    /// The written files that stand in some way to the target.
+    /// The written files whose state (kept, contested or removed) `is_wanted`.
     fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
         let differences = self.get_or_none();
         let found = differences.all().filter(|it| it.written.is_some_and(&is_wanted));
         found.map(|change| change.path.clone()).collect()
     }
 
-    /// Takes the data out of the paths that differ from a `commit`, and marks what is contested.
+    /// Splits the paths that differ from a `commit` into those that are to move and the written
+    /// files that stay. Contested files are marked, and remain among the moves.
     pub fn sort(&self, commit: &Commit, listed: Arc<Vec<Move>>) -> Result<Differences, Problem> {
         let mut found = self.written_among(commit, &listed)?;
         found.extend(self.returning(&listed));
@@ -168,7 +176,8 @@ impl TreeDiff<'_> {
         Ok(Differences { moves: Arc::new(moves), kept: Arc::new(kept) })
     }
 
-    /// Lets the contested files among some `changes` move, as far as a service may replace them.
+    /// Clears the mark of each contested file that a service may replace, so that the file can
+    /// move. That takes a consent, unless this pass has itself put the present version there.
     pub fn with_consents(&self, service: &str, mut changes: Arc<Vec<Move>>) -> Arc<Vec<Move>> {
         let WrittenMemory { consents, replaced, .. } = &self.memory.borrow().written;
         let is_accepted =
@@ -204,7 +213,8 @@ impl TreeDiff<'_> {
             .extend(replaced.map(|change| change.path.clone()));
     }
 
-    /// Stores which files are written, if that is news. Without the list they are still safe in their mounts.
+    /// Stores the list of written files if it has changed. A failure is only logged: as long as
+    /// their mounts exist, the files are recognised without the list.
     pub fn store_written(&self, lock: &Lock) {
         let writable = self.ownership().writable();
         let paths = self.written_where(|_| true).into_iter();
@@ -235,7 +245,8 @@ impl TreeDiff<'_> {
         written::find(self.git, commit, (&suspects, listed), &self.released(&users))
     }
 
-    /// Finds the formerly tracked data that a commit has again, in the version that was put there.
+    /// Finds the written files that git had dropped and tracks again in the version that was
+    /// checked out last, as after a revert. They count as kept.
     fn returning(&self, listed: &[Move]) -> Vec<(String, (Written, Blob))> {
         let mut found = Vec::new();
         for Move { path, to, .. } in listed.iter().filter(|change| change.is_contested()) {
@@ -256,7 +267,7 @@ impl TreeDiff<'_> {
         self.config.here().filter(uses).collect()
     }
 
-    /// What the releases of some services mount.
+    /// The versions of files that the current releases of `services` mount, and their commits.
     fn released(&self, services: &[&Service]) -> Released {
         let mut released = Released::default();
         for service in services {
@@ -274,7 +285,8 @@ impl TreeDiff<'_> {
         released
     }
 
-    /// The files that compose reads for the `users`, and those that renew runs for anybody.
+    /// The files that compose reads for the `users`, and the scripts that renew runs for any
+    /// service of this host.
     fn inputs_of(&self, users: &[&Service]) -> BTreeSet<String> {
         let mut inputs = self.memory.borrow().written.inputs.clone();
         for service in users {
@@ -312,7 +324,7 @@ impl TreeDiff<'_> {
 pub fn inputs_of_compose(stack: &Resolved) -> BTreeSet<String> {
     let mut inputs = BTreeSet::from_iter(stack.tracked.keys().chain(stack.opened.keys()).cloned());
     inputs.extend(stack.decrypted.iter().cloned());
-    // The path of a context is a folder, and so stands for no file.
+    // A build context is a folder, so its path matches no file and does no harm here.
     inputs.extend(stack.recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
     let profiles =
         stack.behind.iter().flatten().filter(|(source, _)| seccomp_profile(source).is_some());

@@ -1,4 +1,8 @@
-//! Predicts, reports and expires the local work that a checkout saves before overwriting it.
+//! Predicts, reports and expires local work: edits and commits on the host that the remote lacks.
+//!
+//! If somebody edits `nginx.conf` on the host, a checkout saves the edit below `refs/renew/saved`
+//! before it overwrites the file. This module announces that in a plan, logs it in a sync, lists it
+//! for `renew status`, and deletes saved work that `retention` no longer keeps.
 
 use chrono::{DateTime, TimeDelta, Utc};
 

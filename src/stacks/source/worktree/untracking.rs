@@ -1,4 +1,8 @@
-//! Leaves files to the host, also in the rollback of a commit that has tracked one again.
+//! Takes files out of git's index and leaves them on disk, so that no checkout deletes them.
+//!
+//! This happens when the branch moves to a commit that removes and ignores a file such as `.env`,
+//! or removes a file that a container has written. It happens again in the rollback of a commit
+//! that has put such a *formerly tracked* file back into git.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +20,9 @@ use crate::state::repository::formerly_tracked_files::{FormerlyTrackedFile, Form
 use crate::sys::disk::lock::Lock;
 
 impl Worktree<'_> {
-    /// Takes the files that the target untracks out of the index, and the `written` ones that it removes. They are
-    /// listed first, so that after a kill the next pass finishes the work and does not announce it again.
+    /// Takes out of the index the files that the target untracks, and the `written` files that it
+    /// removes. The list is stored first, so that after a kill the next pass finishes the work and
+    /// does not announce it again.
     pub(super) fn untrack(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
         let formerly_tracked = &self.choice.formerly_tracked;
         let (stored, leaving) =
@@ -48,7 +53,7 @@ impl Worktree<'_> {
         untracking::untrack(self.git, &self.choice.target, &leaving)
     }
 
-    /// The notice that a sync would give of formerly tracked files.
+    /// The notice that a sync would give about newly untracked files, for a plan to show.
     pub(super) fn untracking_note(&self) -> Option<String> {
         let written = self.diff().removed_data();
         describe(
@@ -64,16 +69,17 @@ impl Worktree<'_> {
         self.choice.formerly_tracked.leaving.iter().chain(written.keys()).cloned().collect()
     }
 
-    /// The files of the host for which the target has other content: formerly tracked ones that it tracks again, and
-    /// written ones that a service may not replace.
+    /// Lists the host's files for which the target has other content: formerly tracked files that
+    /// the target tracks again, and written files that the service may not replace.
     pub(crate) fn contested(&self, service: &str) -> Unmoved {
         let changes = self.diff().moves_for(service);
         let contested = changes.iter().filter(|it| it.is_contested() || it.written.is_some());
         Unmoved(contested.map(|change| change.path.clone()).collect())
     }
 
-    /// Gives files that git has tracked again back to the host. A rollback would delete them otherwise, since
-    /// its commit lacks them. They keep their content, unless an earlier renew has replaced and saved that.
+    /// Untracks, in a rollback, the formerly tracked files that git had tracked again. The rollback
+    /// would otherwise delete them, since its commit lacks them. They keep their content. If an
+    /// older renew has replaced and saved the host's content, that content is restored first.
     pub(super) fn untrack_again(
         &self,
         service: &Service,
@@ -89,7 +95,7 @@ impl Worktree<'_> {
             }
         }
         for (commit, paths) in by_commit {
-            // Saved work expires. Then git's content is better than none.
+            // The saved content may have expired. Git's content is then better than no file.
             if self.git.commit(commit)?.is_some() {
                 self.move_back(service, &paths, commit, check)?;
             }
@@ -107,7 +113,8 @@ fn newly_untracked(leaving: &BTreeSet<String>, stored: &FormerlyTrackedFiles) ->
     leaving.iter().filter(is_new).cloned().collect()
 }
 
-/// Says that some `paths` stay. The `written` ones need not be ignored.
+/// Words the notice that `paths` stay on the host. It does not call them ignored if there are
+/// `written` files, which stay even if git does not ignore them.
 fn describe(paths: &[String], written: &RemovedData) -> Option<String> {
     let fate = match paths {
         [] => return None,
