@@ -1,5 +1,10 @@
-//! One pass over services: the repository is fetched once, paths that no service uses follow the
-//! branch, then each service has its run.
+//! A *pass* fetches the repository once, updates the files that no service uses, and then gives
+//! each chosen service a *run*, which compares the service with the *target* (normally the newest
+//! commit) and removes the difference.
+//!
+//! This file has the request and the result of a pass, and the read-only pass behind `renew plan`.
+//! Commands such as `renew accept` and `renew doctor` borrow its read-only context. The pass that
+//! changes things is in `syncing`.
 
 mod head;
 mod left_running;
@@ -39,10 +44,11 @@ pub struct PassRequest<'a> {
     pub services: Vec<&'a Service>,
     /// Permission to restart the pass if the fetch changes the configuration file.
     pub restart: Restart,
-    /// Set once any pass with this configuration has replaced its file. Accessed under the
-    /// repository lock. Later passes need it, because they find nothing left to move.
+    /// Set once any pass with this configuration has replaced the configuration file. Accessed
+    /// under the repository lock. A later pass finds the new file in place already, so only this
+    /// flag tells it that its configuration is out of date.
     pub moved: Arc<AtomicBool>,
-    /// The polls that the passes of a daemon share.
+    /// What the passes of a daemon share, so that not each of them asks git and the engine.
     pub round: Option<Arc<Round>>,
 }
 
@@ -93,7 +99,8 @@ fn try_plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Result<Report, 
     })
 }
 
-/// Like [`plan`], for a pushed target that `git` can read. It also looks at the lease.
+/// Like [`plan`], for a pushed commit that `git` can read. The report also says whether a slot of
+/// the lease is free, without taking one.
 ///
 /// # Errors
 /// Fails if the state or compose is not available.
@@ -137,7 +144,8 @@ fn preview(
     report
 }
 
-/// Orders the previews so that each knows which of the containers that it shares with will be replaced.
+/// Puts each service after its *parents*, the services with a container whose namespaces or volumes
+/// it shares. Its preview then knows which of those containers will be replaced.
 fn parents_first<'s>(cx: &Context<'_>, services: &[&'s Service]) -> Vec<&'s Service> {
     let mut left = services.to_vec();
     let mut ordered = Vec::new();
@@ -146,7 +154,7 @@ fn parents_first<'s>(cx: &Context<'_>, services: &[&'s Service]) -> Vec<&'s Serv
             let parents = cx.pending_parents(service.name.as_str());
             !parents.iter().any(|parent| left.iter().any(|it| it.name.as_str() == parent))
         });
-        // In a circle the first one begins.
+        // If the remaining services wait for each other in a cycle, the first one begins.
         ordered.push(left.remove(ready.unwrap_or(0)));
     }
     ordered
@@ -160,8 +168,8 @@ fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
     unclaimed(&cx.folders().preview().ok()?, cx.config, cx.clients.clock.now(), &is_used)
 }
 
-/// Returns the configuration with the services that the next sync would discover. A repository that
-/// cannot be read leaves it as it is.
+/// Returns the configuration with the services that the next sync would discover. If the repository
+/// cannot be read, the stack folders that are known already are used.
 pub(crate) fn with_incoming_folders(clients: &Clients<'_>, config: Config) -> Config {
     if !config.discovers() {
         return config;

@@ -1,4 +1,9 @@
-//! The results of a pass, as values for the command line to print. Prints nothing itself.
+//! The results of a pass, as values: a `Report` with one `ServiceReport` for each service. Prints
+//! nothing itself.
+//!
+//! Runs and plans fill these in. The command line prints them, the history explains changes from
+//! them, and notifications take the open problem of a service from `ServiceReport::lasting`. Any
+//! text may quote a secret, so `ServiceReport::without_secrets` masks a report for these uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +60,7 @@ pub struct ServiceReport {
     pub name: String,
     /// The result; `None` in a plan.
     pub result: Option<Outcome>,
-    /// The decision of the quorum gate.
+    /// Whether enough peers were healthy to let this host stop containers.
     pub gate: Gate,
     /// The first thing that went wrong.
     pub error: Option<Problem>,
@@ -130,7 +135,7 @@ impl Order {
 /// The starting point of a run, from which the history explains its changes.
 #[derive(Debug, Default)]
 pub struct Baseline {
-    /// The references of the images that a rollback by hand leaves.
+    /// The references of the images that a rollback by hand replaces.
     pub(crate) left_by_order: BTreeMap<ServiceKey, String>,
     /// The commit of the release before; empty before the first.
     pub from: String,
@@ -140,7 +145,7 @@ pub struct Baseline {
     pub used: BTreeSet<String>,
     /// Files that compose read and git does not have.
     pub untracked: Vec<String>,
-    /// Those of them, and the env file, that were written after the release before.
+    /// The `untracked` files, and the env file, that were written after the release before.
     pub edited: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
@@ -165,7 +170,7 @@ pub struct Remarks {
     /// The compose services that fail, also those that the error does not name.
     pub(crate) failures: Findings,
     pub(crate) questions: Questions,
-    /// True if the engine calls one of its containers unhealthy, whose check is not waived.
+    /// True if the engine calls a container of the service unhealthy, and its check is not waived.
     pub(crate) has_unhealthy: bool,
 }
 
@@ -247,8 +252,8 @@ impl ServiceReport {
         self.error.as_ref().is_some_and(|error| error.trouble == Trouble::Pending)
     }
 
-    /// The problem that an operator should hear of: the error, the refused changes, or a tag that
-    /// moves too often to age.
+    /// The open problem that an operator should hear of: the error, the refused changes, or a tag
+    /// that moves so often that its image never gets old enough to be deployed.
     pub fn lasting(&self) -> Option<Lasting> {
         let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
         Some(Lasting { findings, ..self.first_problem()? })
@@ -295,12 +300,13 @@ impl ServiceReport {
         advice += &format!("see `renew plan --service {}`", self.name);
         advice.extend(consent.map(|request| format!("; {}", request.advice(&self.name))));
         let refusal = Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice);
-        // The same words are news if they come with another line to commit.
+        // A refusal with the same message is announced again if the line that a person has to
+        // commit to accept it has changed.
         let undone = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
         Some(Lasting { undone, ..refusal })
     }
 
-    /// Returns true if something has happened to a wait that goes on.
+    /// Returns true if there is news about a change that still waits for a person.
     pub(crate) fn has_wait_news(&self) -> bool {
         self.questions().is_some_and(|questions| !questions.asides.is_empty())
     }
@@ -323,7 +329,8 @@ impl ServiceReport {
     /// so that a new one does not compile until its secrets have been considered.
     #[must_use]
     pub fn without_secrets(self) -> ServiceReport {
-        // Paths are for git, and evidence was hidden before its lines were cut.
+        // Paths stay as they are, because they are passed to git. The secrets in `evidence` were
+        // hidden already, before its lines were cut.
         let Baseline {
             from,
             commit,

@@ -1,7 +1,25 @@
-//! Builds records for compose services that have containers and no record. Changes no container.
+//! Adopts containers that renew has no record of, because a person started them or the state was
+//! lost. Runs before a service is planned, and changes no container.
 //!
-//! The record says which definition the containers were created from, as far as that can be found
-//! out. The planner then treats it like any other record.
+//! The planner finds changes by comparing the *target* (the commit to deploy) with the *record*,
+//! the stored description of what runs. So the record must say which definition the containers were
+//! really created from, their *origin*. Suppose that `web` was started by hand with `LEVEL=info`,
+//! and git has since changed that to `debug`. Recording the target would hide this change.
+//! Recording the earlier commit lets renew deploy it, with the running version to go back to.
+//!
+//! The evidence is tried from the strongest to the weakest:
+//!
+//! - An earlier record of the very same containers, perhaps of another service, is reused.
+//! - The hash that compose puts into a label of each container is compared with that of the target,
+//!   then of the commits that were checked out, then of the last commits that changed the stack.
+//!   Each candidate costs a call of compose, so the search is short.
+//! - Where hashes cannot be compared, as with containers of compose 1, the first candidate counts
+//!   that the visible settings of the containers do not contradict.
+//! - Containers that match nothing, as after `-f extra.yml`, are recorded as `Unlike` git. They are
+//!   left alone, and their next change is refused until a person accepts it.
+//!
+//! Mounted files are traced separately. The `nginx.conf` that `web` sees is the one in the working
+//! tree, which may be *unmoved*: still that of an older commit than the target.
 
 pub mod hand_built;
 mod later_additions;
@@ -56,7 +74,8 @@ pub fn take_over(
     let is_first = record.projects.is_empty();
     let mut joins = Joins::new(cx.clients, desired, BTreeSet::new());
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
-        // These containers are of the release that a rollback leaves for the former name of the project.
+        // A rollback by hand goes back to the former name of this project. The containers under the
+        // new name belong to the release that it leaves, so they are not adopted.
         if record.hold.is_some() && stacks.renamed.iter().any(|it| it.to == stack.project()) {
             continue;
         }
@@ -127,6 +146,8 @@ fn find_unrecorded(
         let Some(container) = containers.first() else { continue };
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
+        // If only the version of compose makes the hash useless, the full settings of the container
+        // are read, to be compared instead.
         let is_telling = stack.may_hash_otherwise(container)
             && !container.compose_version().starts_with("1.")
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
@@ -145,8 +166,8 @@ fn is_known(record: &Record, project: &str, name: &str) -> bool {
         || record.quarantine.get(project).is_some_and(|all| all.contains_key(name))
 }
 
-/// An earlier record of the same containers: from before the compose service left git, or from
-/// another service, present or former.
+/// Finds an earlier record of the same containers: from before the compose service left git, or
+/// from another service, present or former. `own` is the name of the service that takes over.
 fn last_record(
     cx: &Context<'_>,
     own: &str,
@@ -180,13 +201,16 @@ struct StackTakeover<'s> {
     target: Origin,
     /// The stack at earlier commits, beginning with the one that was checked out.
     others: Vec<Origin>,
-    /// The position of the first of them that has the files which stay behind the target.
+    /// The index in `others` of the first commit whose versions of the unmoved files are on disk.
     on_disk: Option<usize>,
 }
 
 impl StackTakeover<'_> {
-    /// Adds earlier commits as candidates: those that were checked out when renew arrived, then
-    /// the last ones that changed the stack.
+    /// Adds earlier commits as candidates: those that were checked out before this pass or when
+    /// renew first ran, then the last ones that changed the stack.
+    ///
+    /// The search has two goals: an origin for each container, and the commit that the unmoved
+    /// files on disk come from. It goes through the history only while one of them is open.
     fn search_history(&mut self, all_unrecorded: &[Unrecorded]) -> Result<(), Problem> {
         let cx = self.cx;
         let (target, top) = (&cx.target.id, cx.git.top());
@@ -204,6 +228,7 @@ impl StackTakeover<'_> {
             }
         }
         let stack = &self.target.stack;
+        // More candidates help only if some container can confirm one, by its hash or its settings.
         let can_tell =
             |it: &Unrecorded| it.shown.is_some() || it.incomparable_reason(stack, top).is_none();
         let is_telling = all_unrecorded.iter().any(can_tell);
@@ -223,14 +248,16 @@ impl StackTakeover<'_> {
                 self.add(&commit, all_unrecorded)?;
             }
         }
-        // Neither the containers nor the working tree speak for any of these commits.
+        // Neither the containers nor the working tree confirm a commit from the history, so only
+        // the commits that were checked out remain.
         if !is_telling && self.on_disk.is_none() {
             self.others.truncate(n_checked_out);
         }
         Ok(())
     }
 
-    /// The files of the stack that stay behind the target, although the branch may have moved on.
+    /// The mounted and the defining files of the stack that differ from the target on disk. The
+    /// branch may have moved on without them, so `HEAD` does not tell their commit.
     fn files_behind(&self) -> impl Iterator<Item = &String> {
         let mounted = self.target.declared.services.values().flat_map(|it| it.files.keys());
         mounted
@@ -238,11 +265,12 @@ impl StackTakeover<'_> {
             .filter(|path| self.unmoved.touches(path))
     }
 
+    /// Returns true if the commit of the `files_behind` is found, or there are no such files.
     fn knows_files_on_disk(&self) -> bool {
         self.on_disk.is_some() || self.files_behind().next().is_none()
     }
 
-    /// Returns true if the working tree has those paths as a commit does.
+    /// Returns true if the working tree has all `files_behind` as `commit` has them.
     fn is_on_disk(&self, commit: &Commit) -> Result<bool, Problem> {
         let moves = self.cx.worktree.diff().differences_from(commit)?;
         let other = moves.iter().filter(|it| it.changes_file()).map(|it| it.path.clone());
@@ -250,6 +278,7 @@ impl StackTakeover<'_> {
         Ok(!self.files_behind().any(|path| other.touches(path)))
     }
 
+    /// Returns true if a candidate matches each compose service, by hash or by its full settings.
     fn explains_all(&self, all_unrecorded: &[Unrecorded]) -> bool {
         let is_shown_by = |it: &Unrecorded| {
             let mut candidates = std::iter::once(&self.target).chain(&self.others);
@@ -284,7 +313,8 @@ impl StackTakeover<'_> {
         Ok(())
     }
 
-    /// The origin of the whole stack: the working tree if files are unmoved, else the target.
+    /// The origin of the stack as a whole: the candidate that best describes the working tree if
+    /// files are unmoved, else the target.
     fn stack_origin(&self) -> &Origin {
         let on_disk = self.on_disk.and_then(|position| self.others.get(position));
         let older = on_disk.or(self.with_other_files()).filter(|_| self.has_older_files());
@@ -297,7 +327,8 @@ impl StackTakeover<'_> {
         self.unmoved.touches_any(&self.target.stack.resolved.tracked)
     }
 
-    /// The first candidate that other files define than the target.
+    /// The first candidate whose compose files, or other files that compose reads, differ from
+    /// those of the target.
     fn with_other_files(&self) -> Option<&Origin> {
         let newest = &self.target.stack.resolved.tracked;
         self.others.iter().find(|origin| origin.stack.resolved.tracked != *newest)
@@ -323,6 +354,8 @@ impl StackTakeover<'_> {
         if made.is_none() {
             record.apart = networks::apart(&record.definition, unrecorded.containers.iter());
         }
+        // The containers do not mount the files that renew has decrypted, as after compose by hand.
+        // The record gets the mounts that they really have.
         if !opened::are_mounted(&record.definition, unrecorded.mounts()) {
             opened::take_from_mounts(&mut record.definition, unrecorded.mounts());
             record.definition_sha256 = sha256(&record.definition.to_string());
@@ -339,7 +372,8 @@ impl StackTakeover<'_> {
         let name = &unrecorded.name;
         let Some(declared) = origin.declared.services.get(name) else { return Ok(None) };
         let is_target = origin.commit == self.target.commit;
-        // The mounted files are those of the working tree.
+        // Whichever commit the definition comes from, the containers see the mounted files of the
+        // working tree. `before` describes those files.
         let in_tree = self.others.get(self.on_disk.unwrap_or_default());
         let before = in_tree.and_then(|tree| {
             let declared = tree.declared.services.get(name)?;
@@ -371,8 +405,11 @@ impl StackTakeover<'_> {
         }))
     }
 
-    /// The record of containers that match no known commit. They count as up to date with the
-    /// target, so they are left alone.
+    /// Builds the record of containers that match no known commit. They count as up to date with
+    /// the target, so they are left alone.
+    ///
+    /// Their real definition is recorded if it can be found, from the compose files that their
+    /// labels name or from their decrypted variables, so that healing recreates them as they were.
     fn unlike(&self, unrecorded: &Unrecorded) -> Result<Option<ServiceRecord>, Problem> {
         let Some(record) = self.as_declared(&self.target, unrecorded)? else { return Ok(None) };
         let stack = &self.target.stack;

@@ -1,4 +1,9 @@
-//! Notes the newest commit for the status and the forge. A pass that finds it noted starts no git for this.
+//! Stores a description of the newest commit, the `Head`, for `renew status` and the reports to the
+//! forge (the git server). From this one file they can tell that a commit does not affect a
+//! service, so the state of that service need not be rewritten for each commit.
+//!
+//! A pass does this after it has chosen its target, under the repository lock. If the stored head
+//! is still right, no git is started for it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +21,8 @@ use crate::state::runs::compared::headline;
 use crate::sys::disk::lock::Lock;
 use crate::sys::sha256::sha256;
 
-/// Returns the head of a pass, and stores it if it is new. Nothing here may keep the runs from their work.
+/// Returns the head of a pass, and stores it if it is new. Errors are not passed on, because this
+/// description must never keep the runs from their work.
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
     let duties = cx.config.here().map(|it| (it.name.as_str(), duty(it))).into_map();
@@ -46,7 +52,8 @@ fn newest(choice: &TargetChoice) -> (&Commit, Option<String>) {
     }
 }
 
-/// The folders without a service. Those that the `known` head had keep their commit.
+/// Lists the stack folders that get no service because their name clashes. A clash that the `known`
+/// head has too keeps the commit at which it first appeared.
 fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnamed> {
     let describe = |clash: &Problem| {
         let message = headline(&clash.message);
@@ -76,7 +83,8 @@ fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head 
         Ok(Some(text)) => config::parse_in_tree(text, &cx.config.path).err(),
         Ok(None) | Err(_) => None,
     };
-    // What is not known to be the same in two commits is named by its tree.
+    // The `layout` of a service is a hash of the settings and its list of compose files. Where
+    // either is unknown, the id of the whole tree stands in, so that any change counts.
     let settings = match config_text {
         Ok(text) if refusal.is_none() => sha256(&text.unwrap_or_default()),
         Ok(_) | Err(_) => newest.tree.clone(),
@@ -110,8 +118,8 @@ fn config_in_target(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Problem> {
     }
 }
 
-/// Lists the compose files of a service at the target. Returns `None` if their footprints need not cover all
-/// that it takes from the commit: an `env_command` may read any file.
+/// Lists the compose files of a service at the target. Returns `None` if the service may depend on
+/// more of the commit than the paths that compose reads: an `env_command` may read any file.
 fn compose_files(cx: &Context<'_>, service: &Service) -> Option<String> {
     let is_flawed = service.discovered.as_ref().is_some_and(|member| member.flaw.is_some());
     if is_flawed || service.is_leaving() || !service.env_command.is_empty() {

@@ -1,5 +1,8 @@
-//! Keeps the list of containers that nobody looks after since their service left the configuration.
-//! Changes no container.
+//! Keeps the list of containers whose service has left the configuration. Changes no container.
+//!
+//! If `wiki` is deleted from `renew.json`, its containers go on running and renew deletes its
+//! state. The entry stored here lets `renew status` name them, and keeps the files that they mount
+//! in place. Entries are added and reviewed at the end of a pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -28,7 +31,8 @@ pub(super) fn find(
 ) -> Result<Option<LeftRunning>, Problem> {
     let (mut projects, mut mounted) = (BTreeMap::new(), BTreeSet::new());
     let (mut parts, mut commands, mut runs) = (Vec::new(), Vec::new(), false);
-    // A first start that failed has left only an attempt.
+    // Attempts (changes that were begun) count too: a first start that failed has left nothing else
+    // in the record.
     let mut known: BTreeMap<&String, BTreeMap<&String, &ServiceRecord>> = BTreeMap::new();
     for (project, attempts) in &record.attempts {
         known
@@ -98,7 +102,7 @@ fn cause(cx: &Context<'_>, name: &str, record: &Record) -> String {
     }
 }
 
-/// Stores the remains of a service, or that there are none.
+/// Stores the containers that a service has left behind. `None` deletes its entry.
 ///
 /// # Errors
 /// Fails if the repository cannot be locked, or the file cannot be written.

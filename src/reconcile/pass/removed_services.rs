@@ -1,5 +1,10 @@
-//! Handles services that were renamed in the configuration or removed from it. The containers of a
-//! removed service are listed and left running; its state and retained images are released.
+//! Handles services that were renamed in the configuration or removed from it. State is stored
+//! under the name of a service, so it has to follow a rename and to go after a removal.
+//!
+//! Renames are carried over before the runs of a pass, and removals are cleaned up after them. The
+//! containers of a removed service are listed and left running. Its state is deleted, and the
+//! images that were retained for a rollback are released. A *leaving* service is different: its
+//! folder has left git and its own run takes it down, after which `retire` forgets it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +68,8 @@ pub fn postpone_renames(config: &Config, state: &StateDir) -> BTreeMap<String, P
     postponed
 }
 
-/// Bars the services that leave from a pass whose target has other folders. They may be back.
+/// Keeps the leaving services from running in a pass whose target has other stack folders than its
+/// configuration knows. Their folders may be back in that target.
 pub fn postpone_removals(config: &Config) -> impl Iterator<Item = (String, Problem)> {
     config.here().filter(|service| service.is_leaving()).map(|service| {
         let message = "the stack folders have changed again, so nothing is taken down yet";
@@ -80,7 +86,9 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
     }
     let (config, state) = (cx.config, &cx.state);
     let FormerServices { renamed, removed } = former(config, state);
-    // A rename is still open if a run had the lock of the old name. A later pass must find it again.
+    // `names` becomes the stored list of services. A rename is still open if a run had the lock of
+    // the old name. The old name then stays in the list, so that a later pass finds the rename
+    // again.
     let mut names: BTreeSet<String> = config
         .here()
         .map(|it| it.name.to_string())
@@ -113,7 +121,8 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
     if let Err(problem) = known_services::save(state, &config.path, names) {
         log::debug!("{problem}");
     }
-    // A new entry may have a folder that was new until now.
+    // A service that was added to the configuration may use a folder that counted as new and
+    // unclaimed.
     if known_services::stamp(state) != before
         && !config.discovers()
         && let Err(problem) = edit_folders(cx, |catalogue| catalogue.note_claims(config))
@@ -173,6 +182,8 @@ pub fn preview(cx: &Context<'_>) {
     }
 }
 
+/// Deletes the state of a removed service, apart from its snapshots and set-aside data, and notes
+/// the containers that it leaves. Fails while another service has yet to adopt one of them.
 fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     let lock = cx.state.lock(name)?;
     let record = cx.state.record(name)?;
@@ -213,7 +224,8 @@ fn awaiting_takeover(
     None
 }
 
-/// The compose services of this host, unless `record` has none that they could be.
+/// The compose services that the services of this host declare. If `record` has no compose service
+/// that another service could own, they are not looked up and the result is empty.
 fn declared_for(cx: &Context<'_>, record: &Record) -> Result<NamesByProject, Problem> {
     if record.services().next().is_none() && record.left.is_empty() && record.attempts.is_empty() {
         return Ok(NamesByProject::new());

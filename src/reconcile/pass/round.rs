@@ -1,6 +1,23 @@
-//! The polls that the passes of a daemon share. The first pass of a round reads the repository;
-//! the others reuse what it saw, at a cost that does not depend on the number of services. A pass
-//! that reuses a poll starts neither git nor compose.
+//! Lets the passes of a daemon share what they read from git and from the docker engine.
+//!
+//! The daemon starts a pass for each service whose schedule is due. With fifty services due every
+//! minute, fifty passes would ask the remote, compare the working tree and list the containers,
+//! nearly always to find nothing to do. So the first pass of such a *round* publishes what it has
+//! read, its *poll*. The others reuse it, at a cost that does not depend on the number of services.
+//!
+//! A shared poll may be some seconds old, so it can only show that there is nothing to do. A pass
+//! that uses one starts neither git nor compose. Suppose that `shop` and `wiki` are due together:
+//!
+//! - The pass of `shop` finds no recent poll. It reads the repository and calls `Round::publish`
+//!   before its own run begins, so that nobody waits for a deployment of `shop`.
+//! - The pass of `wiki` waits briefly for that poll, and runs on it in `Round::try_run`. If `wiki`
+//!   is as git declares it, the pass is over.
+//! - If `wiki` needs a change, or needs git or compose to find out, that result is dropped and the
+//!   pass starts over with fresher facts.
+//!
+//! A *requested* pass, such as one for a webhook, accepts only a poll that began after the request,
+//! since an older one could lack the announced commit. The services whose files that commit changes
+//! are *touched*. They go first, and the other requested passes wait a moment.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -31,7 +48,7 @@ use crate::state::repository::head::Head;
 use crate::sys::threads::mutex::{Turnstile, locked};
 use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
 
-/// A service uses a look up to this fraction of its period.
+/// A scheduled service uses a poll whose age is at most its period divided by this number.
 const PERIOD_PARTS: u32 = 5;
 /// No service uses an older poll.
 const AGE_MAX: Duration = Duration::from_secs(30);
@@ -39,11 +56,12 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 /// lock, which has its own timeout and can be cancelled.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The longest wait for another settled run, which takes a millisecond unless it asks a registry.
+/// The longest wait at the `turnstile`. A run with nothing to do takes a millisecond, unless it
+/// asks a registry.
 const TURN_MAX: Duration = Duration::from_millis(10);
 
-/// The time for which the passes that a webhook has begun leave their workers, and the engine, to the
-/// services that its commit has touched. The scheduler holds back those that have not begun.
+/// How long the passes that a webhook has begun leave the workers and the engine to the services
+/// that its commit has touched. The scheduler holds back the passes that have not begun.
 const GIVE_WAY: Duration = Duration::from_secs(1);
 
 /// Receives the services whose files a fetch has changed.
@@ -62,8 +80,8 @@ impl CurrentRound {
         CurrentRound { on_touched: Some(on_touched), ..CurrentRound::default() }
     }
 
-    /// Returns the round of a configuration; `None` if it has only one service. Looks do not
-    /// outlast a reload, which may name another repository or engine, or other rules.
+    /// Returns the round of a configuration; `None` if this host has fewer than two services. Polls
+    /// do not outlast a reload, which may name another repository or engine, or other rules.
     pub fn of(&self, config: &Arc<Config>) -> Option<Arc<Round>> {
         let mut current = locked(&self.current);
         current.take_if(|(known, _)| !Arc::ptr_eq(known, config));
@@ -80,11 +98,12 @@ pub struct Round {
     repository: Mutex<Latest>,
     published: Condvar,
     engine: Arc<LatestEnginePoll>,
-    /// That of requested runs. They also ask the registries that ticks leave alone after a timeout.
+    /// The engine poll of requested runs. It is separate because they also ask the registries that
+    /// scheduled runs leave alone after a timeout.
     requested_engine: Arc<LatestEnginePoll>,
     on_touched: Option<OnTouched>,
-    /// Runs on shared polls only compute. Side by side they would contend for the allocator's
-    /// one lock, which costs a quarter more processor time.
+    /// Lets the runs on shared polls go one at a time. They only compute, and side by side they
+    /// would contend for the one lock of the allocator, which costs a quarter more processor time.
     turnstile: Turnstile,
 }
 
@@ -99,7 +118,7 @@ struct Latest {
 struct RepositoryPoll {
     /// The monotonic time at which the remote answered, or failed to.
     answered: Duration,
-    /// The monotonic time before which nothing in it was read.
+    /// The monotonic time at which the reading began. No fact in this poll is older.
     began: Duration,
     /// The monotonic time until which the services that a fetch has touched go first.
     touched_first_until: Duration,
@@ -111,7 +130,8 @@ struct RepositoryPoll {
     choice: TargetChoice,
     ownership: Ownership,
     directories: Arc<BTreeSet<String>>,
-    /// The footprints of the cached models that hold for the target.
+    /// Identifies the cached compose models that are still valid, by their footprints: the paths
+    /// that a model depends on, which the target has left unchanged.
     unchanged: Arc<BTreeSet<String>>,
     head: Option<Arc<Head>>,
 }
@@ -126,7 +146,8 @@ impl RepositoryPoll {
 
 impl Round {
     /// Runs a service with the polls of the round. Returns `None` if the pass has to read the
-    /// repository itself; `clients` then know how closely.
+    /// repository itself. The freshness in `clients.round` then says whether it must also ask the
+    /// remote, or may reuse a recent answer.
     pub(super) fn try_run(
         &self,
         clients: &Clients<'_>,
@@ -138,7 +159,8 @@ impl Round {
         Ok(self.run_on(&poll, clients, config, service))
     }
 
-    /// Parks a requested pass while services that the last fetch has touched go first.
+    /// Makes a requested pass wait while the services that the last fetch has touched go first,
+    /// unless its own service is one of them.
     pub(super) fn give_way(&self, clients: &Clients<'_>, service: &Service) -> Resumable<()> {
         let poll = locked(&self.repository).poll.clone();
         let poll = poll.filter(|_| clients.round.requested_at().is_some());
@@ -150,8 +172,9 @@ impl Round {
         }
     }
 
-    /// Has a requested pass ask the engine itself if the last fetch has touched its service. It most likely
-    /// has work, and need not wait for a list of all containers to find that.
+    /// Makes a requested pass ask the engine itself if the last fetch has touched its service. Such
+    /// a service most likely has work, and need not wait for a list of all containers to find that
+    /// out.
     pub(super) fn skip_poll_if_touched(&self, clients: &Clients<'_>, service: &Service) {
         let poll = locked(&self.repository).poll.clone();
         let poll = poll.filter(|_| clients.round.requested_at().is_some());
@@ -160,7 +183,9 @@ impl Round {
         }
     }
 
-    /// The poll of the repository on which a service may run.
+    /// Returns the shared poll of the repository, if the service may run on it, and lets the pass
+    /// share the polls of the engine. Only scheduled runs, runs at the start of the daemon and
+    /// requested runs qualify. A service that is being taken down or has no record yet never does.
     fn poll_for(
         &self,
         clients: &Clients<'_>,
@@ -192,6 +217,7 @@ impl Round {
         Some(poll)
     }
 
+    /// Runs a service on a shared poll. Returns `None` if the run turns out to need fresher facts.
     fn run_on(
         &self,
         poll: &RepositoryPoll,
@@ -203,6 +229,7 @@ impl Round {
         let sharing = &clients.round;
         sharing.freshness.set(Freshness::Shared);
         let _turn = self.turnstile.enter(TURN_MAX);
+        // `no_programs` refuses to start git or compose, and notes that the run needed one of them.
         let git = poll.git.with_exec(&sharing.no_programs);
         let compose = poll.compose.with_exec(&sharing.no_programs);
         let ownership = poll.ownership.narrowed_to(name);
@@ -212,13 +239,14 @@ impl Round {
         cx.directories.get_or_init(|| Arc::clone(&poll.directories));
         cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&poll.unchanged));
         let mut report = cx.report(poll.fetch_error.clone());
-        // A run that has no work does not wait.
+        // Only a run with work would have to wait, so one turn is enough here.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
         (!sharing.begin_repeat()).then_some(report)
     }
 
-    /// Returns a poll that is recent enough, and waits for one that is being taken. After
-    /// `None`, other passes wait for the poll of the caller.
+    /// Returns a poll that is recent enough, and waits for one that another pass is taking. If
+    /// there is none and nobody is taking one, the caller is expected to: other passes then wait up
+    /// to `WAIT_MAX` for its poll.
     fn recent_poll(&self, clients: &Clients<'_>) -> Option<Arc<RepositoryPoll>> {
         let now = clients.clock.monotonic();
         let is_recent = |poll: &Arc<RepositoryPoll>| match clients.round.requested_at() {
@@ -239,8 +267,8 @@ impl Round {
         poll
     }
 
-    /// Shares the poll of a pass. The caller holds the repository lock, which keeps polls
-    /// in order, since the monotonic time `locked_at`.
+    /// Shares the poll of a pass. The caller has held the repository lock since the monotonic time
+    /// `locked_at`. That lock keeps an older poll from replacing a newer one.
     pub(super) fn publish(
         &self,
         cx: &Context<'_>,
@@ -274,14 +302,15 @@ impl Round {
         self.replace(Some(poll));
     }
 
-    /// Frees the workers that wait for a poll, because the pass that takes it is parked.
+    /// Wakes the passes that wait for a poll, because the pass that was to take it has to wait
+    /// itself.
     pub(super) fn expect_no_poll(&self) {
         locked(&self.repository).expected_until = Duration::ZERO;
         self.published.notify_all();
     }
 
-    /// Has every pass read the repository itself, because one has met a problem or a new
-    /// configuration.
+    /// Discards the shared poll, because a pass has met a problem or a new configuration. Every
+    /// pass then reads the repository itself.
     pub(super) fn withdraw(&self) {
         self.replace(None);
     }

@@ -1,5 +1,8 @@
-//! The runs of one pass. They take turns on one thread: a run works until it has to wait, and is
-//! parked until its wake-up time. Never sleeps.
+//! Lets the runs of one pass, one for each service, take turns on one thread. A run works until it
+//! has to wait, and is then *parked* until its wake-up time. So `wiki` is deployed while `shop`
+//! waits for a health check.
+//!
+//! Nothing here sleeps: `Runs::advance` returns the next wake-up time to the pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +30,8 @@ const NAMES_MAX: usize = 3;
 pub(super) struct Runs {
     parked: Vec<Parked>,
     reports: BTreeMap<String, ServiceReport>,
-    /// The services that a stop waits for: they have begun a change, or take over from one.
+    /// The services that renew finishes although it is asked to stop: they have begun a change, or
+    /// continue the change of another service.
     changing: BTreeSet<String>,
     /// The services that must not run, with the reason.
     barred: BTreeMap<String, Problem>,
@@ -56,7 +60,8 @@ impl Runs {
 
     /// Works until all runs wait or have ended. Returns the next wake-up, if there is one.
     pub fn advance(&mut self, cx: &Context<'_>) -> Option<Wakeup> {
-        // The doorbell may have rung for any run that waits for a lock.
+        // The doorbell does not say which lock has become free, so every run that waits for a lock
+        // tries again.
         if cx.clients.doorbell.is_some() {
             for one in self.parked.iter_mut().filter(|one| one.wakeup.reason == WaitReason::Lock) {
                 one.wakeup.at = Duration::ZERO;
@@ -78,7 +83,8 @@ impl Runs {
         }
     }
 
-    /// Takes the reports: those of `services` in their order, then those of their partners.
+    /// Takes the reports: first those of `services`, in their order, then those of the services
+    /// that were not requested but were given a run along with them.
     pub fn take_reports(&mut self, cx: &Context<'_>, services: &[&Service]) -> Vec<ServiceReport> {
         let all = services.iter().copied().chain(&cx.config.services);
         all.filter_map(|service| self.reports.remove(service.name.as_str())).collect()
@@ -90,7 +96,8 @@ impl Runs {
         self.parked.len() < PARKED_MAX && !self.parked.iter().any(has_head_start)
     }
 
-    /// Begins or resumes the run of a service. A stop cancels it unless it has begun a change.
+    /// Begins or resumes the run of a service. A request to stop renew cancels the run, unless the
+    /// run has begun a change.
     fn take_turn(&mut self, cx: &Context<'_>, name: String, run: Option<Run>, began: Duration) {
         let stop = &cx.clients.stop;
         let was_changing = self.changing.remove(&name);

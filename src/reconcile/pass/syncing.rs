@@ -1,5 +1,26 @@
-//! A pass that changes services, as a value that can wait without a thread. Each turn builds the
-//! context anew from what the last one kept, and repeats no request for that.
+//! Carries out a *pass*: one fetch, followed by a run of each chosen service. Both `renew sync` and
+//! the daemon deploy through this file.
+//!
+//! A pass often waits: for the remote, for a lock, or for `web` to become healthy. That must not
+//! tie up a worker of the daemon, so `Pass` is a state machine. Each call of `Pass::advance` is a
+//! *turn*, which ends with a result or with the time for the next turn. The context of the runs
+//! borrows from local variables, so each turn rebuilds it from what the last turn kept, and repeats
+//! no request for that.
+//!
+//! Suppose that a commit changes the README and the `nginx.conf` that `web` mounts:
+//!
+//! - `begin` first tries the facts that another pass of the daemon has just read (see `round`).
+//!   They suffice for a service with nothing to do. The service of `web` has work, so its pass goes
+//!   on.
+//! - `open` opens or clones the repository. A pass of the daemon waits for the remote here, before
+//!   it takes the repository lock, so that it does not hold the lock during that wait.
+//! - `fetch` takes the lock, chooses the *target* (the commit to deploy), and updates the files
+//!   that no service uses, such as the README. If that brings a new `renew.json` or other stack
+//!   folders, the pass ends so that its caller can start again with the right services.
+//! - `run` gives the services their turns, after the lock is released. `nginx.conf` changes only
+//!   here, together with `web`.
+//! - The state of removed services is cleaned up last, because one of the runs may take over their
+//!   containers and needs their records for that.
 
 use std::sync::atomic::Ordering;
 
@@ -47,7 +68,8 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
     synced
 }
 
-/// Reports what an `earlier` pass has done for a service, if the later one had nothing to do for it.
+/// Carries the changes of an `earlier` pass, which healed during a download, into the `later`
+/// report. A service that was healed would otherwise be reported as merely `ok`.
 fn keep_healing(earlier: Report, later: &mut Report) {
     for healed in earlier.services.into_iter().filter(|it| it.result == Some(Outcome::Changed)) {
         let same = later.services.iter_mut().find(|it| it.name == healed.name);
@@ -70,11 +92,13 @@ fn one_pass(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
 /// A sync in progress.
 #[derive(Default)]
 pub struct Pass {
-    /// `None` also while the pass waits for the remote: it then begins again.
+    /// Where the next turn resumes. It is `None` before the first turn, and also while the pass
+    /// waits for the remote: the next turn then starts from the beginning.
     waiting: Option<Waiting>,
-    /// The stored list of services when the pass began, and its configuration was still current.
+    /// The stamp of the stored list of services when the pass began to read the repository, and its
+    /// configuration was still current. `None` for a pass that only uses shared polls.
     known: Option<Stamp>,
-    /// The wait for another run of a service that has a fault.
+    /// The progress of the wait in `await_other_run`.
     other_run: LockWait,
 }
 
@@ -91,12 +115,13 @@ struct Running {
     choice: TargetChoice,
     runs: Runs,
     report: Report,
-    /// The silent registries as they were stored at the beginning.
+    /// The registries that do not answer, as stored when the pass began. The list is written again
+    /// only if the runs change it.
     silent: Silences,
 }
 
-/// Publishes how the poll went. A pass that did not ask its remote cannot tell if the problems there
-/// have ended, and publishes nothing.
+/// Publishes whether the fetch worked. A pass that did not ask its remote, or whose download goes
+/// on, cannot tell if the problems there have ended, and publishes nothing.
 fn publish_poll(
     clients: &Clients<'_>,
     config: &Config,
@@ -137,12 +162,16 @@ impl Pass {
             match turn {
                 Ok(synced) => break Ok(synced),
                 Err(Halt::Failed(problem)) => break Err(problem),
-                // A pass with facts of its own is never repeated, so the loop ends.
+                // A run has found that facts from other passes are not enough, so the pass starts
+                // over with fresher ones. A pass that has read everything itself is never repeated,
+                // so the loop ends.
                 Err(Halt::Repeat(freshness)) => {
                     clients.round.repeat_with(freshness);
                     turn = self.open(clients, request);
                 }
                 Err(Halt::Wait(wakeup)) => {
+                    // Other passes may be blocking their threads until this one shares its poll. It
+                    // has to wait before it has a poll, so it lets them go.
                     if let (Some(round), None | Some(Waiting::ForRepository(..))) =
                         (&request.round, &self.waiting)
                     {
@@ -160,6 +189,7 @@ impl Pass {
             Ok(Synced::ConfigMoved(_) | Synced::FoldersChanged(_)) => {}
             Err(problem) => {
                 publish::failed_pass(clients, request.config, problem);
+                // No run can begin without git, but stopped containers can still be started.
                 if problem.cause.owner() == Owner::Repository || problem.cause == Cause::GitMissing
                 {
                     blind::without_git(
@@ -177,8 +207,8 @@ impl Pass {
         Ok(synced)
     }
 
-    /// Looks for the outages that fail no run. Of the passes of a round, only that with its own poll
-    /// measures the disks.
+    /// Checks for the outages that make no run fail. Only a pass that has read the repository
+    /// itself measures the disks, so that a round does not do so once for each service.
     fn watch(&self, clients: &Clients<'_>, config: &Config, report: &Report) {
         watch::checks_after(clients, config, report);
         if self.known.is_some() {
@@ -198,7 +228,8 @@ impl Pass {
         }
     }
 
-    /// Syncs with the polls of other runs if that is enough.
+    /// Starts the pass. A pass over one service first tries what another pass has read from git and
+    /// the engine, and ends at once if that shows nothing to do.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
@@ -212,8 +243,11 @@ impl Pass {
         self.open(clients, request)
     }
 
-    /// Waits while a push or a `renew sync` has a service with a fault. That run may have observed the
-    /// containers before the fault, and the engine does not report it again.
+    /// Waits for the lock of the service if the engine has reported a fault of one of its
+    /// containers, and a push or a `renew sync` holds that lock.
+    ///
+    /// A busy service is normally skipped. But the other run may have observed the containers
+    /// before the fault, and the engine does not report the fault again.
     fn await_other_run(
         &mut self,
         clients: &Clients<'_>,
@@ -229,6 +263,7 @@ impl Pass {
         Ok(())
     }
 
+    /// Opens or clones the repository, waits for the answer of the remote, and goes on to `fetch`.
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
         self.known.get_or_insert_with(|| known_services::stamp(&state));
@@ -239,7 +274,8 @@ impl Pass {
         self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
     }
 
-    /// Chooses the target and moves the free paths under the repository lock, then begins the runs.
+    /// Chooses the target and updates the files that no service uses, both under the repository
+    /// lock. Then begins the runs.
     fn fetch(
         &mut self,
         clients: &Clients<'_>,
@@ -259,6 +295,8 @@ impl Pass {
             taken => taken?,
         };
         let locked_at = clients.clock.monotonic();
+        // The state of a renamed service moves to its new name, unless this configuration may be
+        // out of date. A service whose state has not moved is *barred*: its run only reports why.
         let mut barred = match self.is_overtaken(config, &state) {
             true => removed_services::postpone_renames(config, &state),
             false => removed_services::carry_over(config, &state),
@@ -268,6 +306,8 @@ impl Pass {
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
         unrecorded::learn_mounts(&worktree);
+        // If the working tree cannot follow the target, the pass works towards the fallback commit
+        // instead, so that the services still get their runs.
         let fallback;
         let (worktree, config_moved) = match repository
             .with_repair(&lock, |_| worktree.follow_branch(&lock, refuse_redirected_mounts))
@@ -285,6 +325,8 @@ impl Pass {
         let mut cx = Context::new(worktree, &compose);
         reuse::unchanged(&cx.resolver, Some(&lock));
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
+        // `newer` is set if the target has other stack folders than the configuration was loaded
+        // with. After that, or after a new `renew.json`, the list of services may be out of date.
         let newer = cx.folders().store(&lock)?;
         let has_folders = newer.is_none();
         cx.resolver.memory.newer_folders = newer.unwrap_or_default().folders;
@@ -300,6 +342,7 @@ impl Pass {
             Restart::Allowed if config_moved => return Ok(Synced::ConfigMoved(cx.commits())),
             _ if has_folders => {}
             Restart::Allowed => return Ok(Synced::FoldersChanged(cx.commits())),
+            // The pass may not restart again, so it goes on but takes no stack down.
             Restart::Done => barred.extend(removed_services::postpone_removals(config)),
         }
         let running = Running {
@@ -314,7 +357,8 @@ impl Pass {
         self.begin_runs(cx, request, Box::new(running))
     }
 
-    /// Gives the runs their first turn, unless other services go first.
+    /// Gives the runs their first turn. A requested pass whose service the new commit does not
+    /// touch first waits a moment, in favour of the services that it does touch.
     fn begin_runs(
         &mut self,
         cx: Context<'_>,
@@ -335,6 +379,7 @@ impl Pass {
         self.run(cx, request, running)
     }
 
+    /// Rebuilds the context from the `memory` of the last turn, and continues the runs.
     fn resume(
         &mut self,
         clients: &Clients<'_>,
@@ -352,8 +397,9 @@ impl Pass {
         self.run(Context::new(worktree, &compose).recall(memory), request, running)
     }
 
-    /// Returns true if another pass has changed the stored list of services meanwhile. Its
-    /// configuration may be newer, and this pass would take an added service for a removed one.
+    /// Returns true if the configuration of this pass is outdated, or another pass has changed the
+    /// stored list of services meanwhile. That pass may have a newer configuration, and this pass
+    /// would mistake a service that was added there for a removed one.
     fn is_overtaken(&self, config: &Config, state: &StateDir) -> bool {
         self.known != Some(known_services::stamp(state)) || config.is_outdated()
     }

@@ -1,6 +1,11 @@
-//! Records the sources of images that somebody else has built. Such an image counts as built from
-//! the commit that was checked out, so that a takeover builds nothing. One that renew has marked
-//! goes by its mark, since the working tree may have moved on. Changes no image.
+//! Records the sources of images that somebody else has built, before a run plans. Changes no
+//! image.
+//!
+//! renew finds an outdated image by comparing its recorded sources, the *recipe*, with git. An
+//! image from a person's `docker compose build` has no recipe on record. It counts as built from
+//! the commit that was checked out, so that merely adopting a stack builds nothing. If renew has
+//! built and marked the image itself, the mark counts instead, since the working tree may have
+//! moved on.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +25,8 @@ use crate::stacks::stack::builds::{Source, Sources};
 use crate::state::repository::commits;
 use crate::state::{BaseImages, BuiltImage, Recipe, Record};
 
-/// Adds the images that are new under a built reference to the record.
+/// For each image name that the stacks build, records the image that has this name, unless the
+/// record knows its build already.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or renew is asked to stop.
@@ -42,7 +48,7 @@ pub fn note(
             && let Some(lineage) = marked_lineage(cx.clients, reference, &id)?
         {
             let recipe = Some(source.recipe).filter(|_| lineage == sources.lineage(reference));
-            // Any other image is that of another service.
+            // A marked image that meets none of these conditions was built for another service.
             if recipe.is_some()
                 || source.builder == Builder::Operator
                 || record.image_pairs().any(|(_, ran)| ran == id)
@@ -70,7 +76,8 @@ pub fn note(
     Ok(())
 }
 
-/// Returns true if the record lacks the last build of the image that has a reference.
+/// Returns true if the `image` under this `reference` comes from a build that should be recorded
+/// and is not yet.
 fn is_news(
     cx: &Context<'_>,
     source: &Source<'_>,
@@ -90,7 +97,8 @@ fn is_news(
         // An image that never ran for this service may be of any age, and so may one that a
         // rollback has brought back.
         (None, Builder::Renew) if ran.contains(&id) => !record.images.built.contains_key(reference),
-        // A copy of the stack may build other code under the same name.
+        // A second instance of the stack, in another project, may build other code under the same
+        // name.
         (None, Builder::Renew) => {
             !ran.is_empty()
                 && image

@@ -1,8 +1,10 @@
-//! Tells the compose services that a rollback by hand leaves behind from those that renew meets for the
-//! first time. Changes nothing.
+//! During a rollback by hand, keeps the takeover from adopting the compose services that the
+//! rollback is meant to remove. Changes nothing.
 //!
-//! The record of the earlier release lacks all that was added since. If those containers were taken over,
-//! they would run on beside that release: a renamed database even on the same volume as its old name.
+//! Suppose that release 5 added `cache`, and a person goes back to release 4. The record of release
+//! 4 lacks `cache`, so its container looks like one that renew meets for the first time. If it were
+//! adopted, it would run on beside release 4. A renamed database would even run on the same volume
+//! as its old name. Such an addition stays only where its removal would do harm.
 
 use std::collections::BTreeSet;
 
@@ -42,6 +44,7 @@ pub fn staying(
     let (mut leaving, mut staying): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| step.is_addition(it));
     leaving.retain(|it| !step.is_new_name(it));
+    // One addition that stays may depend on another, so the search repeats until none is added.
     while let Some((index, why)) = leaving
         .iter()
         .enumerate()
@@ -55,7 +58,8 @@ pub fn staying(
     Ok(staying)
 }
 
-/// The ids or names of the containers with which those outside a `record` share something.
+/// The ids or names of the containers whose namespaces or volumes are used by a container that is
+/// not in `record`.
 fn joined_by_others(cx: &Context<'_>, record: &Record) -> Result<BTreeSet<String>, Problem> {
     let (engine, mut parents) = (cx.clients.engine()?, BTreeSet::new());
     for container in engine.lasting_containers()? {
@@ -68,7 +72,8 @@ fn joined_by_others(cx: &Context<'_>, record: &Record) -> Result<BTreeSet<String
     Ok(parents)
 }
 
-/// The compose services that the tracked files of a stack name; `None` if the host adds no file to them.
+/// The compose services that the tracked files of a stack name. Returns `None` if the stack has no
+/// untracked compose file, so that all of its compose services come from git.
 fn declared_in_git(cx: &Context<'_>, stack: &Stack) -> Result<Option<BTreeSet<String>>, Problem> {
     let mut of_host = stack.resolved.untracked.iter();
     if !of_host.any(|(path, stamp)| is_yaml(path) && *stamp != Stamp::Absent) {
@@ -111,7 +116,8 @@ impl StepBack<'_> {
         is_managed && has_or_tries(&self.later, &key)
     }
 
-    /// Returns true if it writes the data of a compose service that only the earlier release has.
+    /// Returns true if `found` writes the data of a compose service that only the earlier release
+    /// has. It is then that compose service under a new name, and must go in any case.
     fn is_new_name(&self, found: &Unrecorded) -> bool {
         let written = Vec::from_iter(found.containers.iter().flat_map(written_by));
         let returning =
@@ -123,7 +129,7 @@ impl StepBack<'_> {
             .any(|data| written.contains(&data))
     }
 
-    /// Says what its removal would harm, given the compose services that are `staying`.
+    /// Says what the removal of `found` would harm, given the compose services that are `staying`.
     fn reason_to_stay(&self, found: &Unrecorded, staying: &[Unrecorded]) -> Option<&'static str> {
         let added = self.later.service(&self.key(found));
         let mut needs =
@@ -147,8 +153,9 @@ impl StepBack<'_> {
         }
     }
 
-    /// Returns true if the earlier release brings a stopped orphan back. An addition may have taken its place,
-    /// so that is stopped in turn, as by a revert.
+    /// Returns true if the earlier release brings back a container that renew stopped when its
+    /// compose service left git. An addition may have taken its place, so the addition is stopped
+    /// in turn, as after a `git revert`.
     fn has_returning_orphan(&self) -> bool {
         let own = self.earlier.services().filter(|(key, _)| key.project == self.project);
         let mut ids =

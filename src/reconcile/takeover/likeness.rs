@@ -1,5 +1,8 @@
-//! Compares containers with a stack by what the engine shows of them, where compose's hash cannot
-//! tell, and words the difference.
+//! Compares containers that renew is taking over with a version of their stack (an `Origin`) by
+//! their variables, ports and other settings, and puts the difference into words.
+//!
+//! The hash in compose's label is the better evidence, but it is useless if the containers were
+//! created in another directory or by another version of compose. Nor does it say what differs.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,7 +35,8 @@ pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unreco
     let Some(shown) = unrecorded.shown.as_ref().filter(|_| plainly.is_empty()) else {
         return Vec::from_iter(plainly).join(", ");
     };
-    // Compose by hand mounts the encrypted files themselves.
+    // Compose by hand mounts the encrypted files instead of their plain text, which does not count
+    // as a difference.
     let mut definition = definition.clone();
     opened::take_from_mounts(&mut definition, unrecorded.mounts());
     let mut keys = likeness::differences(&definition, shown);
@@ -57,7 +61,8 @@ pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top
     format!("from {}{differs}", names.join(" and "))
 }
 
-/// The declared variables and ports that a container lacks. That holds wherever it was made, and by whatever.
+/// The keys of the declared variables and ports in which a container differs. This comparison is
+/// valid whichever tool created the container, and in whichever directory.
 fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     for (name, value) in declared["environment"].as_object().into_iter().flatten() {
@@ -75,8 +80,9 @@ fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<Strin
     keys
 }
 
-/// The `declared` definition with the container's plain values in place of ciphertext, if it shows
-/// no other difference. Another tool decrypted them, and without them it could not be healed.
+/// Returns the `declared` definition with the plain values of the container in place of ciphertext,
+/// if the container shows no other difference. Another tool has decrypted these values, and without
+/// them renew could not recreate the container.
 pub fn as_decrypted(declared: &Value, container: &Inspected) -> Option<Value> {
     values::encrypted(declared).first()?;
     let mut definition = declared.clone();

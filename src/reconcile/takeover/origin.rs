@@ -1,5 +1,9 @@
-//! Candidates for the stack that unrecorded containers were created from. Changes nothing.
-//! A candidate comes from a commit or from the containers' labels; compose's hash confirms it.
+//! Builds the candidates for the *origin* of containers that renew has no record of: the version of
+//! the stack from which they were created. Changes nothing.
+//!
+//! A candidate comes from a commit, or from the compose files that the containers' labels name.
+//! Compose labels each container with a hash of its definition, so a candidate is confirmed if
+//! compose computes the same hash for it. `takeover` decides which candidates to try.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -33,9 +37,10 @@ pub struct Unrecorded {
     pub containers: Vec<Container>,
     /// The inspection of the first container.
     pub first: Inspected,
-    /// The joins of the first container.
+    /// The containers whose namespaces or volumes the first container shares.
     pub joins: Vec<Join>,
-    /// All settings of the first container, if only the version of compose keeps its hash from telling.
+    /// All settings of the first container. They are read only if the version of compose is the
+    /// sole reason why its hash cannot be compared.
     pub shown: Option<Shown>,
 }
 
@@ -106,13 +111,15 @@ pub struct Origin {
     /// The planner's view of the stack.
     pub declared: DesiredStack,
     hashes: Vec<Hashes>,
-    /// The keys of the configs and secrets that containers have otherwise, by compose service.
+    /// By compose service, the configs and secrets whose content in a container differs from this
+    /// version.
     other_files: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Origin {
-    /// Computes the hashes of a stack. Each service is hashed with the image reference and the opened
-    /// files of its containers, so that a change of these alone does not prevent a match.
+    /// Computes the hashes of a stack. Each compose service is hashed with the image reference and
+    /// the decrypted files that its containers have, so that a change of these alone does not
+    /// prevent a match.
     ///
     /// # Errors
     /// Fails if compose or the engine cannot be asked.
@@ -135,7 +142,8 @@ impl Origin {
                 *image = unrecorded.first.image_ref.replace('$', "$$").into();
             }
         }
-        // Compose by hand mounts the encrypted files themselves.
+        // Compose by hand mounts the encrypted files instead of their plain text, so that variant
+        // is hashed too.
         let by_hand = (!stack.resolved.opened.is_empty()).then(|| opened::without(&model));
         let mut hashes = Vec::new();
         for model in by_hand.iter().chain([&model]) {
@@ -182,7 +190,8 @@ impl Origin {
             && self.other_files(unrecorded).is_empty()
     }
 
-    /// The keys of the configs and secrets that a container of the compose service has otherwise.
+    /// The keys of the configs and secrets whose content in a container of the compose service
+    /// differs from this version.
     pub fn other_files(&self, unrecorded: &Unrecorded) -> BTreeSet<String> {
         self.other_files.get(&unrecorded.name).cloned().unwrap_or_default()
     }
