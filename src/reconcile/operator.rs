@@ -1,5 +1,10 @@
-//! The operator's commands `follow`, `retry` and `rollback`. They only write the state; the next
-//! run changes the containers.
+//! The operator's commands `follow`, `retry` and `rollback`. Other commands have submodules. These
+//! three only write the *record*, the state file of a service. The next run changes the containers.
+//!
+//! `renew rollback shop` stores an *order* to go back to an earlier *release*, a version that was
+//! deployed and verified. Once a run has carried it out, the service has a *hold*: it ignores new
+//! commits until `renew follow`. `renew retry` also lifts the *quarantine*, which keeps a version
+//! that has failed from being tried again.
 
 pub mod accept;
 pub mod approve;
@@ -42,7 +47,8 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     Ok(record != before)
 }
 
-/// Ends the hold of a service, or the order for one, and returns it. Quarantined targets stay so.
+/// Ends the hold of a service, or cancels the order that would lead to one, and returns that hold.
+/// Versions in quarantine stay there.
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
@@ -58,7 +64,8 @@ pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
 
 /// Ends the hold and the order of a record. Returns that hold, or else the one that was ordered.
 fn end_hold(record: &mut Record) -> Option<Hold> {
-    // An earlier renew stored its order as a hold with copies that were about to be restored.
+    // In a record from an earlier version of renew, an order has the form of a hold with snapshots
+    // that are about to be restored. If no exchange has happened yet, that restore is cancelled.
     if record.order.is_none()
         && record.hold.is_some()
         && !record.data.at(CopyStage::Restoring).any(DataCopy::is_back)
@@ -87,7 +94,8 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
     Ok((state, lock))
 }
 
-/// Turns quarantined targets into open attempts, and resets the counts of interruptions.
+/// Turns quarantined versions into open attempts (changes that are begun but not verified), and
+/// resets the counts of interruptions.
 ///
 /// After a failed rollback the containers of the bad target may still run. The attempt makes the next
 /// run verify them instead of taking them for the current release.
@@ -138,14 +146,15 @@ pub fn rollback(
     Ok(release)
 }
 
-/// The rollback to the release `to` that a killed run has begun. A script that repeats its command
-/// finishes it.
+/// The rollback to the release `to` that a killed run has begun, if there is one. A script that
+/// repeats its command then finishes that rollback instead of being refused.
 fn begun_order(record: &Record, to: Option<u64>) -> Option<&RollbackOrder> {
     let begun = record.order.as_ref().filter(|it| matches!(it.stage, OrderStage::Begun(_)));
     begun.filter(|order| order.hold.is_some() && to.is_none_or(|to| to == order.release))
 }
 
-/// Refuses a new order until one that has begun has ended: that one holds the way to undo it.
+/// Refuses a new order while another has begun and not ended. The begun order stores the state to
+/// which the service returns if it fails, and that must not be overwritten.
 fn refuse_beside_order(service: &str, record: &Record) -> Result<(), Problem> {
     match record.order.as_ref().filter(|order| order.stage != OrderStage::Open) {
         None => Ok(()),

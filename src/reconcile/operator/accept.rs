@@ -1,4 +1,9 @@
-//! `renew accept`: stores accepted dangers for the next run. Changes no container.
+//! `renew accept`: lets the next run make the changes that renew refuses as dangerous, such as one
+//! that would start `db` on an empty volume. Changes no container.
+//!
+//! The command plans the service to find its present refusals (each a `Danger`), and stores their
+//! fingerprints in the record. So it accepts exactly these, and no other refusal that a later
+//! commit causes.
 
 use std::sync::Arc;
 
@@ -16,7 +21,7 @@ use crate::secrets::{self, hide};
 use crate::stacks::stack::containment::not_allowed;
 use crate::state::repository::commits;
 
-/// The accepted dangers of one service.
+/// The accepted refusals of one service.
 #[derive(Debug, Default)]
 pub struct Accepted {
     /// Accepted now.
@@ -26,7 +31,7 @@ pub struct Accepted {
 }
 
 impl Accepted {
-    /// Masks secrets, so that the dangers can be printed.
+    /// Masks secrets, so that the refusals can be printed.
     #[must_use]
     pub fn without_secrets(mut self) -> Accepted {
         for danger in self.now.iter_mut().chain(&mut self.before) {
@@ -55,7 +60,8 @@ pub fn accept(
             return Ok(Accepted { now: vec![branch_danger(refused)], before: Vec::new() });
         }
         for problem in cx.report(fetch_error).problems {
-            // Safe to continue: the next run has the same older target, or refuses other dangers.
+            // It is safe to go on without the newest commit. The next run either has the same older
+            // target, or still refuses whatever is not accepted here.
             log::warn!("{problem}");
         }
         cx.state.prepare()?;
@@ -64,7 +70,7 @@ pub fn accept(
     accepted.flatten().map(Accepted::without_secrets).map_err(Problem::without_secrets)
 }
 
-/// The danger of a branch that was `refused` because it has moved back. It concerns all services.
+/// The refusal of a branch that has moved back. It concerns all services.
 fn branch_danger(refused: &Problem) -> Danger {
     let (project, services, topology, fingerprint) = Default::default();
     let (description, way_out) = (refused.message.clone(), refused.resolution.clone());
@@ -79,7 +85,7 @@ fn branch_danger(refused: &Problem) -> Danger {
     }
 }
 
-/// Adds the fingerprints of the present dangers to the record.
+/// Adds the fingerprints of the present refusals to the record.
 ///
 /// # Errors
 /// Fails if no plan can be made, another run has the lock, or the state cannot be written. Fails
@@ -104,7 +110,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
         _ if Danger::names_written_file(&danger.fingerprint) => true,
-        // It can be accepted before any change is refused for it.
+        // A mount that exposes the repository can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
         _ => left_networks.contains(danger) || actions.iter().any(|it| danger.is_caused_by(it)),
     };
@@ -131,7 +137,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let (before, now): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
-    // From now on no commit can take any of it back.
+    // Consent that was given by a commit ends here, so that no later commit can take back anything
+    // that is accepted.
     record.pending.consent.end();
     record.pending.consent.request = None;
     cx.state.store(&lock, &record)?;

@@ -1,4 +1,9 @@
-//! `renew approve`: stores the approval of one exact target for the next run. Changes no container.
+//! `renew approve`: lets the next run deploy a change that is configured to wait for a person's
+//! approval. Changes no container.
+//!
+//! The approval is stored for one exact version. The command works out anew which change waits, and
+//! fails if that is not the one which the person was asked about, for instance after a tag has
+//! moved.
 
 use std::sync::Arc;
 
@@ -13,11 +18,12 @@ use crate::secrets;
 use crate::state::record::approvals::{ApprovalRequest, Approved};
 use crate::text::sanitize::one_line;
 
-/// Approves the change that waits, in the name of `by`, and returns it. Without an `id` that is the one
-/// which the last run has asked for.
+/// Approves the change that waits, in the name of `by`, and returns it. Without an `id`, the change
+/// is meant that the last run has asked about. Returns `None` if nothing needs approval.
 ///
 /// # Errors
-/// Fails if the target is another by now, no plan can be made, or the state cannot be written.
+/// Fails if another change waits than the one that is meant, no plan can be made, or the state
+/// cannot be written.
 pub(crate) fn approve(
     clients: &Clients<'_>,
     request: &PassRequest<'_>,
@@ -26,7 +32,8 @@ pub(crate) fn approve(
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let _run = secrets::SecretScope::open();
     let approved = with_preview_context(clients, request, |cx, fetch_error| {
-        // The approval is for one target, so it does no harm if git has a newer one.
+        // A failed fetch is only a warning. The approval is for one exact version, so it does no
+        // harm if the remote has a newer one.
         cx.report(fetch_error).problems.iter().for_each(|problem| log::warn!("{problem}"));
         cx.state.prepare()?;
         store(cx, service, id, by)

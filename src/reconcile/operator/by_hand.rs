@@ -1,5 +1,10 @@
-//! The options with which a person runs compose on a service's files in the working tree. Fetches
-//! nothing.
+//! Prepares the options with which a person runs compose on a service's files in the working tree,
+//! for `renew compose` and `renew leave`. Fetches nothing.
+//!
+//! Usually compose can read the files as they are. It cannot if they are encrypted, and it should
+//! not if they declare a change that renew holds back: `renew compose shop -- up -d` would then
+//! deploy a version that waits or has failed. In those cases compose gets a resolved *model* (the
+//! stack as `docker compose config` prints it) from a file in memory.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -60,7 +65,8 @@ impl ByHand {
         ByHand::keeping_to(clients, config, service, &Record::default())
     }
 
-    /// The same, without the changes that are pending in a `record`.
+    /// Like `new`, but compose services with a change that is pending in `record` keep the version
+    /// of their release.
     pub(crate) fn keeping_to(
         clients: &Clients<'_>,
         config: &Config,
@@ -129,8 +135,9 @@ impl ByHand {
         Ok(false)
     }
 
-    /// Lets the next run see that `build` with these `arguments` has succeeded. It goes by the time at
-    /// which an image got its name, and older engines do not set that for a build from the cache.
+    /// Lets the next run see that `build` with these `arguments` has succeeded, by tagging the
+    /// images again. That run goes by the time at which an image was tagged, which older engines do
+    /// not update for a build from the cache.
     pub(crate) fn note_builds(clients: &Clients<'_>, record: &Record, arguments: &[OsString]) {
         let has = |word: &str| arguments.iter().any(|argument| argument == word);
         if ["--dry-run", "--check", "--print", "--help", "-h"].into_iter().any(has) {
@@ -147,8 +154,9 @@ impl ByHand {
         }
     }
 
-    /// Gives compose the resolved model of each stack that has encrypted files, since it would read
-    /// the ciphertext in the working tree. So it does for each in which a change is held back.
+    /// Gives compose a resolved model in place of the files of a stack, where the files would
+    /// mislead it: they are encrypted, declare a change that is held back, or come from two
+    /// commits.
     fn resolve(
         &mut self,
         service: &Service,

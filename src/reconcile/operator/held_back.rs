@@ -1,8 +1,12 @@
-//! Takes the pending changes out of a model that a person is about to give to compose.
+//! Keeps `renew compose` from deploying a change that renew holds back, by taking the pending
+//! changes out of the resolved stack (the *model*) before compose gets it.
 //!
-//! The working tree may declare a waiting version, and beside it the person's hotfix. So each value that
-//! is still the waiting one gets that of the release, and every other value stays as it was typed.
-//! A reference that nobody has edited gets the image of the release, wherever its tag is by now.
+//! Suppose that the *release* (the version that is deployed) has `db` on `postgres:17`. The working
+//! tree has `postgres:18`, which waits for approval, and a variable that a person has added as a
+//! hotfix. Compose then gets `postgres:17` with that variable. This is a three-way merge: each
+//! value that is still the *waiting* one becomes the *released* one, and every other value stays as
+//! it was *typed*. An image reference that nobody has edited gets the image of the release,
+//! wherever its tag points.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,18 +37,18 @@ const SETS: [&str; 12] = [
     "volumes",
 ];
 
-/// The release that a person's compose keeps to.
+/// The release of a service, with what is needed to keep a person's compose command on it.
 pub struct HeldBack<'r> {
     record: &'r Record,
     /// The compose services that keep the image of the release, each with a name for it.
     images: BTreeMap<ServiceKey, String>,
-    /// The references from which compose services have got another image than the release has. Their data
-    /// may be migrated by now, so nothing but an edit takes them back.
+    /// The compose services that already have another image than the release, each with its
+    /// reference. That image may have migrated their data, so only an edit takes them back.
     moved_on: BTreeMap<ServiceKey, String>,
 }
 
 impl<'r> HeldBack<'r> {
-    /// Asks the engine where the tags are.
+    /// Asks the engine which images the containers have, and which images the tags point to.
     pub fn find(
         clients: &Clients<'_>,
         service: &Service,
@@ -106,7 +110,9 @@ impl<'r> HeldBack<'r> {
             if let Some(image) = image {
                 kept.image.clone_from(image);
             }
-            // What has gone ahead with the new reference in a hook keeps it.
+            // A compose service may name the image in a hook or an image mount. If it was released
+            // with the new reference there, it keeps that reference, and only moved tags are
+            // replaced.
             let is_released = kept == typed && self.record.service(&key).is_some();
             let of_helpers = if is_released { &moved_tags } else { &replacements };
             replace_helper_images(&mut kept.definition["service"], of_helpers);
@@ -127,7 +133,8 @@ impl<'r> HeldBack<'r> {
         changed
     }
 
-    /// A compose service as it was `typed`, without what the working tree has of its pending change.
+    /// Returns the `typed` compose service (as the working tree declares it) without its pending
+    /// change.
     fn without_pending(&self, key: &ServiceKey, typed: &ServiceRecord) -> ServiceRecord {
         let mut kept = typed.clone();
         let Some(waiting) = self.record.pending.of(key).and_then(|it| it.in_tree.as_ref()) else {
@@ -149,7 +156,8 @@ impl<'r> HeldBack<'r> {
         kept
     }
 
-    /// The references that may stand for a held-back image, each with a name for that of the release.
+    /// Maps each reference that may lead to a held-back image to a name for the image of the
+    /// release.
     fn replacements(&self) -> BTreeMap<String, String> {
         let mut all = BTreeMap::new();
         for (key, past) in self.record.services() {
@@ -192,7 +200,9 @@ impl<'r> HeldBack<'r> {
     }
 }
 
-/// The other image that a compose service has got since its release, unless a quarantine or a hold undoes that.
+/// The version with another image that a compose service has got since its release. Returns `None`
+/// if that version is in quarantine or the service is held on a rollback, since renew then undoes
+/// it.
 fn newer_version(
     clients: &Clients<'_>,
     record: &Record,
@@ -253,7 +263,7 @@ fn name_of_image(
     fixed_name(clients, &record.images, past)
 }
 
-/// Applies the step from `waiting` to `released` to all that was not `typed` otherwise.
+/// A three-way merge: returns `released` with the edits by which `typed` differs from `waiting`.
 fn merge(typed: &Value, waiting: &Value, released: &Value) -> Value {
     if typed == waiting {
         return released.clone();
@@ -275,7 +285,8 @@ fn merge(typed: &Value, waiting: &Value, released: &Value) -> Value {
     }
 }
 
-/// The same for a list whose items stand for themselves: the release's, with what was typed in or taken out.
+/// Like `merge`, for a list whose order means nothing: returns the items of `released`, with those
+/// added or removed that a person has added or removed.
 fn merge_set(typed: &Value, waiting: &Value, released: &Value) -> Value {
     if typed == waiting || !typed.is_array() {
         return merge(typed, waiting, released);

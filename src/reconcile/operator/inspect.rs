@@ -1,4 +1,6 @@
-//! Resolves every stack for `renew doctor`. Asks no registry and changes nothing.
+//! Gathers the facts that `renew doctor` judges. It resolves every stack at the commit that the
+//! next sync would choose, so that an unset variable or an impossible snapshot shows before a
+//! deployment meets it. Asks no registry and changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -38,7 +40,8 @@ pub struct Inspection {
     pub refused: Option<Problem>,
     /// The services of this host, with their names.
     pub services: Vec<(String, Result<ServiceFacts, Problem>)>,
-    /// For each external resource that a service would create if it resolved, that service.
+    /// Maps an external network or volume to the service that seems to declare it, but does not
+    /// resolve.
     pub providers: BTreeMap<String, String>,
 }
 
@@ -165,9 +168,9 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         DataScanner { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };
     let snapshot_obstacles = scanner.lasting_obstacles();
     let has_cover = service.takes_snapshots() && snapshot_obstacles.is_empty();
-    // An obstacle that may pass is the business of the plan.
+    // An obstacle that may be temporary is left for `renew plan` to report.
     let covers = has_cover.then(|| cover::of(&scanner).ok()).flatten().unwrap_or_default();
-    // The check of the engine reports if that does not answer.
+    // An engine that does not answer is reported by another check of `renew doctor`.
     let gaps = coverage::gaps(cx.clients, service, &stacks.list).unwrap_or_default();
     let references = stacks.list.iter().flat_map(misreadings).collect();
     let record = cx.state.record(service.name.as_str()).unwrap_or_default();

@@ -1,5 +1,10 @@
-//! `renew leave`: removes the state and the retaining containers of services, and finds the compose
-//! commands that carry on. Touches no container of a stack, no image and no file of the working tree.
+//! `renew leave`: hands services back to a person, and finds the compose commands with which that
+//! person carries on.
+//!
+//! It removes the state of the services, and the *retaining* containers that only exist to protect
+//! images for a rollback from pruning. It touches no container of a stack, no image and no file of
+//! the working tree. Each command is tried in a dry run, so that the person learns beforehand which
+//! containers it would recreate.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -37,11 +42,12 @@ const KEPT_VARIABLES: &[&str] = &["PATH", "HOME", "PWD", "LANG", "DOCKER_CONFIG"
 pub struct Handback {
     /// The name of its service.
     pub service: String,
-    /// The `up` of its files in the working tree.
+    /// The `docker compose up` command for its files in the working tree.
     pub command: String,
     /// The containers that `command` would recreate; `None` if compose cannot tell.
     pub recreates: Option<Vec<String>>,
-    /// An `up` that recreates nothing, unless `command` is one.
+    /// Another `up` command that recreates nothing; `None` if `command` is known to recreate
+    /// nothing.
     pub instead: Option<String>,
     /// Commands that point tags of the service back at good images; on its last stack only.
     pub retags: Vec<String>,
@@ -51,8 +57,8 @@ pub struct Handback {
     model: Option<PathBuf>,
 }
 
-/// Gives back one service, or all. A `pause` stays in place of each, for a daemon or timer that
-/// would otherwise take it over again. Can be repeated after an interruption.
+/// Gives back the service `only`, or else all. With `pause`, each is left paused, since a daemon or
+/// timer would otherwise take it over again. Can be repeated after an interruption.
 ///
 /// # Errors
 /// Fails before any change if a run is in progress or the engine does not answer; later if a

@@ -1,4 +1,9 @@
-//! Judges a pushed commit and makes it the target. The pass that follows changes the containers.
+//! The host's side of `renew push`, by which an operator sends a commit straight to the host as a
+//! git pack.
+//!
+//! The commit has to pass the same checks as a fetched one, must fit on the disk, and must not turn
+//! off the listener for pushes. Only then is the pack kept, and the commit stored as the *target*,
+//! the commit that runs deploy. The pass that follows changes the containers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -47,7 +52,8 @@ impl<'a> PushIntake<'a> {
         PushIntake::open_or_create(clients, config, ObjectFormat::Sha1)
     }
 
-    /// As [`PushIntake::open`], for a push of the commit `id`, whose hash a blank repository gets.
+    /// As [`PushIntake::open`], for a push of the commit `id`. A blank repository gets the hash
+    /// algorithm that this id has.
     pub(crate) fn open_for(
         clients: &'a Clients<'a>,
         config: &'a Config,
@@ -180,8 +186,9 @@ impl<'a> PushIntake<'a> {
         }
     }
 
-    /// Fetches the branch, so that the next tick does not take an earlier commit for a later one.
-    /// Returns true if it has moved.
+    /// Fetches the branch before a push is stored. The next scheduled run would otherwise mistake a
+    /// commit that was on the branch before the push for one that came after it. Returns true if
+    /// the branch has moved.
     fn fetch(&self, position: &TreePosition) -> bool {
         let (repo, known) = (&self.request.config.repo, position.upstream.as_ref());
         let git = self.git.clone().within(REMOTE_TIMEOUT);

@@ -1,5 +1,9 @@
-//! The operator's commands on data: `rollback --with-data` and `restore`, which only store an order, and
-//! `discard`, which deletes copies.
+//! The operator's commands on data: `rollback --with-data`, `restore` and `discard`.
+//!
+//! They work on a `DataCopy`, which is either a snapshot that was taken before a change, or the
+//! data that a restore has replaced and *set aside*. It has one *part* for each volume or folder.
+//! The first two commands check that a restore is possible and store an *order*, which the next run
+//! carries out. `discard` deletes at once.
 
 use std::path::Path;
 
@@ -23,8 +27,9 @@ use crate::state::{
 };
 use crate::sys::disk::folders;
 
-/// Like [`super::rollback`], with the snapshot of that release. A service that has gone back already
-/// stays on its release, unless what failed was a revert. Returns the release, with the snapshot.
+/// Like [`super::rollback`], but also restores the snapshot of that release. A service that has
+/// gone back already stays on its release and only gets the data. After a `git revert` that failed,
+/// it goes to the release that was reverted to. Returns the release, with the snapshot.
 ///
 /// # Errors
 /// Also fails if the release has no snapshot, or renew cannot take all writers off the data.
@@ -67,14 +72,16 @@ pub(crate) fn rollback_with_data(
     Ok((release, parts))
 }
 
-/// Reads a record. A copy that renew's container does not mount must not pass for a deleted one.
+/// Reads a record, and fails if the data of a snapshot is out of renew's reach. A snapshot that
+/// renew's own container does not mount must not be mistaken for a deleted one.
 fn record_in_reach(state: &StateDir, name: &str) -> Result<Record, Problem> {
     let record = state.record(name)?;
     record.data.listed().try_for_each(|copy| require_exchange(&copy.place))?;
     Ok(record)
 }
 
-/// The one of the `earlier` releases whose image has failed last, as after a revert on migrated data.
+/// Finds the `earlier` release whose image is the one that failed last. That happens when a
+/// `git revert` brings back an image that cannot read the migrated data.
 fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
     let failures =
         record.services().filter_map(|(key, now)| Some((record.last_quarantine(&key)?, now, key)));
@@ -86,11 +93,12 @@ fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
     earlier.into_iter().rfind(|it| it.id < record.release && has_it(it)).map(|release| release.id)
 }
 
-/// Orders a restore of the `wanted` copy, by default of the data that was set aside last. The release
-/// that wrote it comes with it, if that is kept. Returns the order, with the copy.
+/// Orders a restore of the `wanted` snapshot or set-aside data, by default of the data that was set
+/// aside last. The release that wrote the data comes back with it, if that release is kept. Returns
+/// the order, with the parts to restore.
 ///
 /// # Errors
-/// Fails if there is no such copy, or as [`rollback_with_data`].
+/// Fails if there is no such data, or as [`rollback_with_data`].
 pub(crate) fn restore(
     clients: &Clients<'_>,
     config: &Config,
@@ -144,7 +152,8 @@ fn not_mounted(name: &str, copy: &DataCopy) -> Problem {
     Problem::setup(Cause::NoSnapshot, message, resolution)
 }
 
-/// Refuses at once what the run would refuse for as long as another container can write the data.
+/// Fails if renew could not keep every container from writing the data. The run would refuse the
+/// order for as long as that lasts, so the person is told at once.
 fn check_writers(
     clients: &Clients<'_>,
     config: &Config,
@@ -161,12 +170,13 @@ fn check_writers(
     })
 }
 
-/// Deletes the `wanted` copy of a service, by default all data that was set aside, and returns it. Also
-/// gives up a restore whose snapshot is gone. The service may have left the configuration.
+/// Deletes and returns the `wanted` snapshot or set-aside data of a service, by default all data
+/// that was set aside. Also gives up a restore whose snapshot is gone. The service may have left
+/// the configuration.
 ///
 /// # Errors
-/// Fails if a container or a restore uses the copy, another run works on the service, or the data or the
-/// record cannot be removed.
+/// Fails if a container or a restore uses the data, another run works on the service, or the data
+/// or the record cannot be removed.
 pub(crate) fn discard(
     clients: &Clients<'_>,
     config: &Config,
@@ -180,7 +190,8 @@ pub(crate) fn discard(
         None => record.data.listed().filter(|it| it.set_aside_at().is_some()).cloned().collect(),
     };
     if let Some(path) = wanted.map(Path::new).filter(|path| path.is_absolute()) {
-        // Half of a snapshot must not be restored.
+        // A path selects one folder of set-aside data, but all folders of a snapshot: half of a
+        // snapshot must not be restored.
         doomed.retain(|copy| copy.path == path || copy.is_snapshot());
     }
     if wanted.is_some() && doomed.is_empty() {
@@ -193,11 +204,12 @@ pub(crate) fn discard(
         if doomed.contains(copy) {
             (copy.stage, copy.inode) = (CopyStage::Unused, folders::inode(&copy.path));
         } else if copy.stage == CopyStage::Restoring && !copy.is_back() && copy.choice().is_none() {
-            // It may hold the only copy of some writes, so it must not expire.
+            // This restore cannot finish and is given up. Its folder may hold writes that exist
+            // nowhere else, so it becomes set-aside data, which does not expire.
             copy.stage = CopyStage::SetAside(copy.taken);
         }
     }
-    // A half deleted copy must not be restored.
+    // The record is stored first, so that a half deleted folder is never restored.
     state.store(&lock, &record)?;
     for copy in &doomed {
         folders::remove_copy(&copy.path).map_err(|cause| {
@@ -213,7 +225,7 @@ pub(crate) fn discard(
     Ok(doomed)
 }
 
-/// Refuses a copy that a restore needs, or that a running container has.
+/// Refuses to delete a folder that a change or restore needs, or that a running container uses.
 fn check_unused(
     engine: &Engine,
     name: &str,

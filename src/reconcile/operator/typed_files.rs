@@ -1,4 +1,9 @@
-//! Gives an export the files of a stack as a person has them in the working tree.
+//! Makes `renew compose` see the files of a stack as a person has them in the working tree.
+//!
+//! renew resolves stacks in an *export*, a private copy of a commit. That lacks a hotfix which was
+//! typed on the host, and may have files of a change that still waits. So the files of the working
+//! tree are written into the export. If another service has moved a shared file ahead, such as a
+//! `common.yml` that both include, the export gets back the version that fits this service.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -55,7 +60,7 @@ fn defining_paths(record: &Record) -> BTreeSet<String> {
     &record.paths - &record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect()
 }
 
-/// The files of a release that other services may move.
+/// The files that compose reads for a release, and that the runs of other services may update.
 pub struct SharedFiles {
     pub paths: BTreeSet<String>,
     /// The commits at which their other users may keep them.
@@ -106,9 +111,11 @@ pub fn shared_files(
     SharedFiles { paths, commits }
 }
 
-/// Another service may have moved the `shared` files towards `head` while this one had no run, as in a pause.
-/// The export then gets the older ones back, unless its own files or containers have followed. Returns true
-/// if it does.
+/// Puts the older versions of the `shared` files into the export, and returns true if it wrote any.
+///
+/// Another service may have moved them towards `head` while this service had no run, as in a pause.
+/// Nothing is written if this service has followed, as its own files or containers show, and none
+/// of its files is still an older one.
 pub fn complete_older_files(
     resolver: &Resolver<'_>,
     head: &str,
