@@ -1,4 +1,5 @@
-//! Decides when data is copied, and who stops for that. `writers` decides if it may go back.
+//! Decides when a snapshot of data is taken, and who stops for that. `writers` decides if the
+//! snapshot may be restored.
 //!
 //! An *owner* mounts the data writable. A *client* depends on an owner, names it or shares a namespace
 //! of it.
@@ -33,8 +34,8 @@ pub(crate) struct Member {
 pub(crate) enum Role {
     #[default]
     Ordinary,
-    /// It passes requests on, and so keeps running during a copy. This comes from the name of its image, and
-    /// therefore never excuses it as a writer.
+    /// It passes requests on, and so keeps running during a snapshot. This comes from the name of
+    /// its image, and therefore never excuses it as a writer.
     Proxy,
     /// A one-shot that others await, or that has completed before.
     Job,
@@ -51,11 +52,11 @@ pub(crate) enum Reach {
     Labels,
 }
 
-/// The compose services whose new image calls for a copy.
+/// The compose services whose new image calls for a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotFor {
     OwnersAndClients,
-    /// With `start_first`: the stop for a client's copy would end the overlap.
+    /// With `start_first`: the stop for a client's snapshot would end the overlap.
     Owners,
 }
 
@@ -114,7 +115,7 @@ impl DataTies {
         self.graph.targets(key, CALLS)
     }
 
-    /// Returns true if a new image of this compose service calls for a copy.
+    /// Returns true if a new image of this compose service calls for a snapshot.
     pub fn needs_snapshot(&self, key: &ServiceKey, snapshot_for: SnapshotFor) -> bool {
         self.is_owner(key)
             || snapshot_for == SnapshotFor::OwnersAndClients && !self.owners_of(key).is_empty()

@@ -1,4 +1,4 @@
-//! Shows which data is copied, and the space that the copies take.
+//! Shows which data gets snapshots, and the space that snapshots and set-aside data take.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use crate::reconcile::Cover;
 use crate::state::StateDir;
 use crate::text::size::bytes;
 
-/// One finding for each service that has `snapshot`, or copies from before. It may be gone.
+/// One finding for each service that has `snapshot`, or snapshots or set-aside data from before.
+/// The service may be gone.
 pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
     let (state, mut findings) = (StateDir::at(&config.state_dir), Vec::new());
     let listing = config

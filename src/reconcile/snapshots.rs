@@ -1,12 +1,22 @@
-//! Snapshots of users' data, and their restore: the only code that writes to such data. It deletes
-//! nothing but its own unused copies, unless a person asks.
+//! Takes and restores snapshots of users' data. A new image of `db` may migrate its volume so that
+//! the old image cannot read it, and a rollback then needs the data from before the change. This is
+//! the only code that writes to such data. It deletes nothing but its own unused snapshots, unless
+//! a person asks.
 //!
-//! `places` finds the folders behind a list in `snapshot`, and `candidates` all that could be listed; `users`
-//! finds the containers that mount them, and `members` the ties between those; `data_scan` chooses what
-//! is copied, by its `obstacles`, and `cover` says so for `doctor`; `copy` takes the snapshot; `traffic` and `neighbours`
-//! see who could write meanwhile; `unattended` judges a change that a kill has left alone; `restore`
-//! exchanges the folders; `moves` follows data that a person has moved, and `move_over` notes what
-//! was not copied from another directory; `outside` finds what belongs with a copy and would not go back with it.
+//! The submodules, in the order in which a change needs them:
+//!
+//! - `places` finds the folders behind a list in `snapshot`, and `candidates` all that could be
+//!   listed.
+//! - `users` finds the containers that mount them, and `members` how the compose services depend on
+//!   the data and on each other.
+//! - `data_scan` chooses what is copied, given the `obstacles`. `cover` reports that for `doctor`.
+//! - `outside` finds what belongs with a snapshot and would not go back with it.
+//! - `copy` takes the snapshot.
+//! - `traffic` and `neighbours` see who could write afterwards, since a restore would undo those
+//!   writes. `unattended` judges a change that no run watched because renew was killed.
+//! - `restore` exchanges the folders.
+//!
+//! Data that a person has moved to another place is the subject of `reconcile::moved_data`.
 
 pub mod candidates;
 pub mod copy;
@@ -27,12 +37,13 @@ use crate::state::{CopyStage, DataRecord};
 use crate::sys::container;
 use crate::sys::disk::folders;
 
-/// Deletes the unused copies, and returns true if that changed the record. One that cannot be deleted
-/// is left to the next run.
+/// Deletes the snapshots that are unfinished or no longer needed, and returns true if that changed
+/// the record. A snapshot that cannot be deleted is left to the next run.
 pub fn delete_unused(data: &mut DataRecord) -> bool {
     let before = data.copies.len();
     data.copies.retain(|copy| {
-        // Another inode means that the record is out of date, and that this may be somebody's data.
+        // Another inode means that the record is out of date, and that the folder may hold
+        // somebody's data. The entry is then dropped, and the folder stays.
         let is_own = || {
             copy.inode.is_none()
                 || folders::inode(&copy.path).is_none_or(|it| Some(it) == copy.inode)

@@ -1,4 +1,6 @@
-//! The part of a record about copies of users' data. Each step is stored before it is taken.
+//! The part of a record about snapshots of users' data. Each step is stored before it is taken.
+//!
+//! A `DataCopy` is one folder of a snapshot, or of the data that a restore has set aside.
 
 pub(super) mod choice;
 pub(crate) mod restore_target;
@@ -21,7 +23,8 @@ pub(super) const REGRET: TimeDelta = TimeDelta::days(7);
 /// The words that follow each command which is offered to restore data.
 pub(crate) const REPLACES: &str = "replaces the present data with";
 
-/// Copies by their paths, each with the inode that it has to have: an exchange gives a path other data.
+/// Snapshots or set-aside data by their paths, each with the inode that it has to have: an exchange
+/// gives a path other data.
 pub(crate) type ChosenSnapshots = BTreeMap<PathBuf, u64>;
 
 /// Compose services, each with the id of its image; empty for one that did not exist.
@@ -118,7 +121,7 @@ pub enum CopyStage {
 }
 
 impl DataRecord {
-    /// The copies at one stage.
+    /// The entries at one stage.
     pub(crate) fn at(&self, stage: CopyStage) -> impl Iterator<Item = &DataCopy> {
         self.copies.iter().filter(move |copy| copy.stage == stage)
     }
@@ -128,12 +131,13 @@ impl DataRecord {
         past.completed && self.stopped.contains(key)
     }
 
-    /// Moves all copies from one stage to another.
+    /// Moves all entries from one stage to another.
     pub(crate) fn advance(&mut self, from: CopyStage, to: CopyStage) {
         self.copies.iter_mut().filter(|copy| copy.stage == from).for_each(|copy| copy.stage = to);
     }
 
-    /// All parts of the listed copy with this id, or that has a part at this path or with this time in its name.
+    /// All parts of the listed snapshot or set-aside data that has this id, or a part at this path
+    /// or with this time in its name.
     pub(crate) fn named(&self, name: &str) -> Vec<&DataCopy> {
         let found = self.listed().find(|copy| copy.id() == name || copy.path == Path::new(name));
         let found = found.or_else(|| self.listed().find(|copy| copy.folder_stamp() == name));
@@ -178,7 +182,7 @@ impl DataRecord {
         self.copies.iter().any(|copy| copy.release == release && copy.is_snapshot())
     }
 
-    /// The copies that are of use to a person, and that nobody has deleted.
+    /// The snapshots and set-aside data that are of use to a person, and that nobody has deleted.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &DataCopy> {
         self.copies.iter().filter(|copy| copy.stage != CopyStage::Unused && !copy.is_gone())
     }
@@ -197,7 +201,7 @@ impl DataCopy {
         name.rmatch_indices('.').nth(1).map_or(name, |(at, _)| &name[at + 1..])
     }
 
-    /// Names all that the `parts` of a copy leave out, if there is any.
+    /// Names all that the `parts` of a snapshot leave out, if there is any.
     pub(crate) fn left_out_of<'c>(parts: impl IntoIterator<Item = &'c DataCopy>) -> Option<String> {
         let names: BTreeSet<&str> =
             parts.into_iter().flat_map(|copy| &copy.left_out).map(String::as_str).collect();
@@ -209,7 +213,7 @@ impl DataCopy {
         self.stage == other.stage && (self.taken == other.taken || self.set_aside_at().is_some())
     }
 
-    /// Its entry among chosen copies; `None` unless its folder is in place, and can be exchanged.
+    /// Its entry in `ChosenSnapshots`; `None` unless its folder is in place, and can be exchanged.
     pub(crate) fn choice(&self) -> Option<(PathBuf, u64)> {
         let inode =
             folders::inode(&self.path).filter(|_| folders::is_beside(&self.path, &self.place))?;
@@ -291,7 +295,7 @@ pub(crate) fn without_commands(description: &str) -> &str {
     description.split_once("; `").map_or(description, |(what, _)| what)
 }
 
-/// A time as part of the name of a copy.
+/// A time as part of the name of a snapshot.
 pub(crate) fn stamp(at: DateTime<Utc>) -> String {
     at.format("%Y%m%dT%H%M%S%.3fZ").to_string()
 }

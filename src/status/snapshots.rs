@@ -1,4 +1,4 @@
-//! The copies of a service's data and the order to go back, in the status document.
+//! The snapshots and set-aside data of a service, and the order to go back, in the status document.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::state::snapshots::restore_target::release_for;
 use crate::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
 use crate::text::size::bytes;
 
-/// The copies of a service, as a person gets to see them.
+/// The snapshots and set-aside data of a service, as a person gets to see them.
 #[derive(Debug, Default)]
 pub(crate) struct ShownSnapshots {
     /// Those that no later release has followed: snapshots, then data that was set aside, each oldest first.
@@ -41,7 +41,7 @@ impl ShownSnapshots {
                 .is_ok()
         };
         let last = all.last().filter(|copy| copy.set_aside_at().is_some() && !was_undone);
-        // A later snapshot is that of another change, which this copy would not undo.
+        // A later snapshot is that of another change, which restoring this data would not undo.
         let last = last.filter(|copy| all.iter().all(|it| Some(it.taken) <= copy.set_aside_at()));
         let offered = last.filter(|copy| is_current(record, copy) && is_mounted(copy)).cloned();
         let (current, earlier): (Vec<_>, Vec<_>) =
@@ -65,7 +65,8 @@ fn is_current(record: &Record, copy: &DataCopy) -> bool {
     }
 }
 
-/// The number and the size of the copies that have these `parts`; `None` if there are none.
+/// The number and the size of the snapshots or set-aside data that have these `parts`; `None` if
+/// there are none.
 fn tally(parts: &[&DataCopy], [one, many]: [&str; 2]) -> Option<String> {
     let count = parts.iter().map(|part| part.id()).collect::<BTreeSet<_>>().len();
     let size = bytes(parts.iter().map(|part| part.bytes).sum());

@@ -1,4 +1,4 @@
-//! Warns of copies of data that have no service, or that a build would take in.
+//! Warns of snapshots and set-aside data that have no service, or that a build would take in.
 
 use super::attention::Attention;
 use crate::problem::Cause;
@@ -10,7 +10,7 @@ use crate::text::size::bytes;
 /// The most of a `.dockerignore` that is read.
 const IGNORE_BYTES_MAX: u64 = 1 << 20;
 
-/// Warns of each build context that would take copies into an image.
+/// Warns of each build context that would take snapshots into an image.
 pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
     let mut warnings = Vec::new();
     for (context, holder) in &data.contexts {
@@ -36,7 +36,7 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
     warnings
 }
 
-/// Warns of each copy of a service that has left the configuration.
+/// Warns of the snapshots and set-aside data of each service that has left the configuration.
 pub(super) fn of_removed(name: &str, data: &DataRecord) -> Vec<Attention> {
     let warning = |copy: &DataCopy| {
         let message = format!(

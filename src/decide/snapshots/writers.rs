@@ -1,5 +1,5 @@
-//! Decides if anybody but a failed change may have written to data since its copy. The promise: renew
-//! restores data by itself only if it can show that no working container served users.
+//! Decides if anybody but a failed change may have written to data since its snapshot. The promise:
+//! renew restores data by itself only if it can show that no working container served users.
 //!
 //! So the question is asked the other way round. Each owner and client that ran and did not fail is taken
 //! to have served, and each container beside it to have called it, until there is a reason to think
@@ -14,7 +14,7 @@ use std::fmt;
 use super::{DataTies, Keys, Reach, Role, closure};
 use crate::decide::plan::ServiceKey;
 
-/// What has run since a copy.
+/// What has run since a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct SinceSnapshot {
     /// The members of its circle that have run, and in which version.
@@ -29,7 +29,7 @@ pub(crate) struct SinceSnapshot {
     pub beside: Keys,
 }
 
-/// The version in which a compose service has run since a copy.
+/// The version in which a compose service has run since a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ran {
     /// It has kept its image.
@@ -112,7 +112,7 @@ impl Proof {
 /// with that of a [`Proof`] which has to last.
 pub(crate) type Silences = BTreeSet<(ServiceKey, String)>;
 
-/// A compose service through which others could write since a copy.
+/// A compose service through which others could write since a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Writer {
     pub key: ServiceKey,

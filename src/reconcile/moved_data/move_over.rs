@@ -1,5 +1,10 @@
-//! Looks at the new places of a compose service's mounts before it moves over from another directory, such as
-//! the clone of another tool. A rollback needs to know to which of them nothing was copied. Moves nothing.
+//! Prepares the rollback of a compose service that *moves over* from another directory, such as the
+//! clone of another tool, into renew's working tree. Moves nothing itself.
+//!
+//! With `./data:/data`, the old container mounts `/opt/shop/data` and the new one
+//! `/srv/stacks/shop/data`. If nobody has copied the data, the new place is *vacant*, and the old
+//! version would not find its files there. A rollback needs to know that, but by then the failed
+//! version may have written to the place. So `note` records the vacant places before the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -72,8 +77,8 @@ pub fn settle(observation: &Observation, record: &mut Record) {
     record.pending.moves_over = all;
 }
 
-/// Lists target, old and new place of each mount that the definition of a version has elsewhere than its
-/// containers.
+/// Lists each bind mount whose source in the definition differs from the source that the containers
+/// have: its path in the container, its old place and its new place.
 fn moving_mounts(past: &ServiceRecord) -> Vec<(String, &str, PathBuf)> {
     let mut found = Vec::new();
     for (target, declared) in binds_of(&past.definition) {
@@ -85,8 +90,12 @@ fn moving_mounts(past: &ServiceRecord) -> Vec<(String, &str, PathBuf)> {
     found
 }
 
-/// Returns true if nothing but a new version can have filled a place that was vacant: one of the compose service
-/// `key` that has not gone back yet, or any that has. What a good version of a neighbour writes is data.
+/// Returns true if `path` was vacant at an `earlier` try, and holds only what a failed version has
+/// left there.
+///
+/// That is so if it is unchanged since a rollback of any compose service, or if the try was one of
+/// `key` and has not been rolled back yet. What a good version of another compose service writes
+/// there is real data.
 fn has_only_remains(earlier: &[MoveOver], key: &ServiceKey, path: &Path) -> bool {
     for found in earlier {
         for place in found.vacant.values().filter(|place| place.path == path) {
@@ -109,9 +118,11 @@ fn metadata_hash(place: &Path) -> String {
 
 /// Returns true if nothing was copied to the `new` place of a mount, and git does not make up for that.
 ///
-/// What git has put there is no copy: a folder with only a `.gitkeep` is as good as empty. Such a place serves
-/// the old version only if it has every file of the `old` one after a rollback, which takes the files of the new
-/// commit away. A new place that renew cannot read may hold a copy, and an old one may hold anything.
+/// Files that git has put there are not copied data: a folder with only a `.gitkeep` is as good as
+/// empty. A place with only such files serves the old version only if it has every file of the
+/// `old` place after a rollback, which takes the files of the new commit away. If renew cannot read
+/// the new place, it may hold copied data. If renew cannot read the old place, that may hold
+/// anything.
 fn is_vacant(old: &Path, new: &Path, tracked: &TrackedFiles<'_>) -> bool {
     let Ok(found) = fs::metadata(new) else { return is_gone(new) };
     // Docker makes a folder in place of a missing file.
@@ -135,7 +146,7 @@ struct TrackedFiles<'c> {
 }
 
 impl<'c> TrackedFiles<'c> {
-    /// A commit of the `release` that is gone has no files.
+    /// Lists both commits. If the `release` commit no longer exists, it counts as having no files.
     fn list(cx: &'c Context<'_>, release: &str) -> Result<TrackedFiles<'c>, Problem> {
         let release = cx.git.commit(release)?.map(|commit| tree::list(cx.git, &commit.tree));
         Ok(TrackedFiles {
@@ -151,8 +162,9 @@ impl<'c> TrackedFiles<'c> {
         [&self.release, &self.target].map(|listing| listing.entry(tracked?))
     }
 
-    /// Returns true if the `new` file can take the place of the `old` one after a rollback. Git's version cannot if
-    /// a container has written the old file, or the old tool has decrypted it. Any other content is a copy.
+    /// Returns true if the `new` file can take the place of the `old` one after a rollback. Git's
+    /// version cannot if a container has written the old file, or the old tool has decrypted it.
+    /// Content other than git's counts as copied there by a person, and so can.
     fn stands_in(&self, new: &Path, old: &Path) -> bool {
         let [Some(released), target] = self.versions(new) else { return false };
         let Some(target) = target.filter(|it| it.oid == released.oid) else {

@@ -1,5 +1,10 @@
-//! Data that a person has moved or copied to the new source of a mount. An earlier release has to find
-//! it there, and not start on the place that it has left. Moves nothing itself.
+//! Notices data that a person has moved or copied to the new source of a mount. Moves nothing
+//! itself.
+//!
+//! Suppose that a commit changes the mount of `db` from `./data` to `/mnt/db`, and a person moves
+//! the files there. A rollback to the old definition would start `db` on the abandoned `./data`. So
+//! `note` records the move before the change, and `follow` points the earlier release at `/mnt/db`
+//! when it comes back.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -17,7 +22,8 @@ use crate::sys::container;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::host_path::is_gone;
 
-/// Notes the moves of data that came before the `changes`, whose containers do not exist yet.
+/// Records the moves of data that a person has made in preparation for the `changes`. Call it
+/// before their containers exist, since those may fill the new places themselves.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -40,7 +46,8 @@ pub fn note(
             continue;
         };
         for (target, from) in written(past).filter(|(_, from)| !in_use.contains(from)) {
-            // Tracked files that have changed go back in their old place.
+            // If the mount has tracked files that differ between the versions, it is not treated as
+            // a move: a rollback puts those files back in their old place.
             let tracked = |data: &Data| inside(&name_of(data), top).unwrap_or_default();
             let is_alike =
                 |to: &Data| past.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
@@ -55,15 +62,17 @@ pub fn note(
     Ok(())
 }
 
-/// Enters the change of a mount's source as a move, if the new folder has the content of the old one.
+/// Records the change of a mount's source as a move if the new folder has the content of the old
+/// one, and else as a fresh start. Snapshots of the old folder follow a move.
 fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
     data.moves.get_mut(&service).and_then(|moves| moves.remove(&to));
     let Some(left) = entries(old) else { return };
-    // Lock files and logs come and go.
+    // Half of the old names are enough, because lock files and logs come and go.
     let has_arrived = entries(new).map_or(left.is_empty(), |arrived| {
         !arrived.is_empty() && (&left & &arrived).len() * 2 >= left.len()
     });
-    // A version that failed there has filled the new folder by itself.
+    // If the new folder began as a fresh start, its content is no sign of a move: a version that
+    // failed there has filled it by itself.
     if !has_arrived || data.fresh_starts.contains(&to) && !left.is_empty() {
         data.fresh_starts.insert(to);
         return;
@@ -151,7 +160,8 @@ fn written(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> + use<>
     written_at(&past.definition)
 }
 
-/// As [`written`], with the places that a version has in another directory.
+/// As [`written`], but with the paths that the containers really mount if they were created in
+/// another directory.
 fn written_in_fact(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> {
     written(past).map(|(target, data)| {
         let old = past.binds_elsewhere.get(&target).filter(|old| !is_gone(Path::new(old)));

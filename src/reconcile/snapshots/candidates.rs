@@ -1,4 +1,8 @@
 //! Finds all data that the compose services of a service can write. Changes nothing.
+//!
+//! `snapshot: true` takes its data from this list, and a plan uses it to name the data that a
+//! snapshot misses. Not every writable mount is data: `/etc/localtime` and the docker socket are
+//! often mounted without `:ro`, and must never be restored.
 
 use std::path::Path;
 
@@ -33,7 +37,7 @@ const SYSTEM: [&str; 17] = [
     "/usr/lib",
     "/usr/share",
 ];
-/// The same, without what lies below them.
+/// Paths that hold no data of an application themselves, although a folder below them may.
 const SYSTEM_ITSELF: [&str; 4] = ["/", "/etc", "/tmp", "/var/log"];
 /// The folder in which a desktop mounts disks.
 const DISKS: &str = "/run/media";
@@ -41,8 +45,8 @@ const DISKS: &str = "/run/media";
 /// Folders whose content the host uses too. It may be an application's, but must not go back in time.
 const OF_HOST: [&str; 4] = ["/etc", "/usr", "/var/lib/docker", "/var/log"];
 
-/// Lists the writable mounts of the `stacks` and of their containers, apart from sockets, devices, system
-/// paths, opened secrets and files in git.
+/// Lists the writable mounts of the `stacks` and of their containers, apart from sockets, devices,
+/// system paths, secrets that renew has decrypted, and files in git.
 ///
 /// # Errors
 /// Fails if the engine or git does not answer.
@@ -62,7 +66,7 @@ pub fn find(cx: &Context<'_>, stacks: &[Stack]) -> Result<Places, Problem> {
     only_data(cx, places)
 }
 
-/// Drops the system paths, the opened secrets and the files in git from some `places`.
+/// Drops the system paths, the decrypted secrets and the files in git from some `places`.
 ///
 /// # Errors
 /// Fails if git does not answer.

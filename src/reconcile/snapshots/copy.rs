@@ -1,4 +1,8 @@
-//! Copies data whose writers have stopped. A child process does the work, so the run holds no worker.
+//! Takes a snapshot: copies each volume or folder into `.renew-data` beside it, after its writers
+//! have stopped, and flushes it to disk.
+//!
+//! That can take minutes, so child processes (`cp` and `sync`) do the work, and the run waits
+//! without holding a worker thread. The snapshot counts only if no writer was started meanwhile.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,11 +24,13 @@ use crate::sys::exec::Job;
 use crate::sys::exec::background::Background;
 use crate::wait::{Halt, Resumable, WaitReason};
 
-/// The time limit of a copy grows with its size, for a disk as slow as a memory card.
+/// The time limit for copying grows with the size of the data, and allows for a disk as slow as a
+/// memory card.
 const DEADLINE_MIN: Duration = Duration::from_secs(600);
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
-/// The entry of a copy that is yet to be made.
+/// The record entry for a part of a snapshot that is yet to be taken. It begins as `Unused`, so
+/// that the next run deletes the folder if this run is killed.
 pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
     let name = part.place.file_name().unwrap_or_default().to_string_lossy();
     let name = format!("{name:.60}.{}", stamp(now));
@@ -45,10 +51,10 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
     }
 }
 
-/// The copies of one snapshot, while they are made.
+/// A snapshot in progress, with one entry in `copies` for each volume or folder.
 pub struct Copying {
     copies: Vec<DataCopy>,
-    /// The work that is left, each with the number of its copy.
+    /// The steps that are left, each with its index in `copies`.
     steps: VecDeque<(Step, usize)>,
     /// The file that records the child.
     running: PathBuf,
@@ -95,18 +101,19 @@ impl Copying {
         Ok(Copying { copies, steps, running: running.to_path_buf(), child: None, began: None })
     }
 
-    /// Runs the copies to their end. All writers must have been down `since` that time.
-    /// Returns the inode of each complete copy, by its path.
+    /// Continues copying until all folders are complete. All writers must have been down `since`
+    /// that time. Returns the inode of each folder of the snapshot, by its path.
     ///
     /// # Errors
-    /// Fails if a copy does, if a writer has run meanwhile, or if renew has to stop at once.
+    /// Fails if copying does, if a writer has run meanwhile, or if renew has to stop at once.
     pub fn advance(
         &mut self,
         clients: &Clients<'_>,
         since: DateTime<Utc>,
     ) -> Resumable<Vec<(PathBuf, u64)>> {
         if self.began.is_none() {
-            // A container may have put a link on the way before it stopped.
+            // Before it stopped, a container may have replaced a part of the path with a symbolic
+            // link.
             self.inodes()?;
         }
         let began = *self.began.get_or_insert(clients.clock.monotonic());
@@ -144,7 +151,8 @@ impl Copying {
         self.copies.iter().map(of).collect()
     }
 
-    /// Fails if a container that can write the data runs, or one of compose has run `since`.
+    /// Fails if a container that can write the data runs, or belongs to a compose project and has
+    /// been started `since` that time.
     fn check_undisturbed(
         &self,
         clients: &Clients<'_>,

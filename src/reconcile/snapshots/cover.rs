@@ -1,4 +1,6 @@
-//! Says which data of each stack a snapshot would copy now, for `renew doctor`. Changes nothing that lasts.
+//! Says which data of each stack a snapshot would copy at present, and which it would miss.
+//! `renew doctor` shows this, so that a person learns of a gap before a rollback needs the data.
+//! Changes nothing that lasts.
 
 use super::data_scan::{DataScanner, Listed};
 use super::places::entry_of;

@@ -1,5 +1,9 @@
-//! Chooses, before anything stops, the data of a service that is copied. An obstacle to listed data blocks
-//! the change. Other data, which `snapshot: true` has found, is left out then. Changes nothing that lasts.
+//! Chooses and measures the data that goes into a snapshot. This happens before any container
+//! stops, so that an obstacle such as a full disk causes no downtime. Changes nothing that lasts.
+//!
+//! With a list such as `snapshot: ["db"]`, an obstacle to that data blocks the change. With
+//! `snapshot: true`, renew finds the writable mounts itself, and leaves out those that have an
+//! obstacle or do not fit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -47,7 +51,7 @@ pub enum Origin {
     Named,
     /// `snapshot: true` has found it.
     Found,
-    /// The same, and this obstacle is known already.
+    /// `snapshot: true` has found it, but this obstacle rules it out.
     Unfit(Problem),
 }
 
@@ -58,7 +62,8 @@ pub struct DataScan {
     pub parts: Vec<Part>,
     /// The data that `snapshot: true` leaves out, by its folders, each with the reason.
     pub left_out: BTreeMap<PathBuf, String>,
-    /// The paths of the spare snapshots that have to make room.
+    /// The paths of the spare snapshots (those that have outlasted `keep_releases`) that have to be
+    /// deleted to make room.
     pub in_the_way: BTreeSet<PathBuf>,
 }
 
@@ -83,9 +88,9 @@ pub struct Part {
     pub place: PathBuf,
     /// Its size.
     pub bytes: u64,
-    /// The part of that which a copy takes, since it gets no reflinks.
+    /// The disk space that its snapshot takes: the bytes that cannot be shared through reflinks.
     cost: u64,
-    /// The file system of its copy.
+    /// The device of the file system on which its snapshot will lie.
     disk: u64,
 }
 
@@ -179,8 +184,8 @@ impl DataScanner<'_> {
         of_data.chain(of_programs.flatten()).collect()
     }
 
-    /// Scans some `listed` data, of which the service has `earlier` copies. The run may stop its `own`
-    /// compose services.
+    /// Checks and measures the `listed` data. `earlier` has the existing snapshots of the service,
+    /// and `own` the compose services that the run may stop.
     ///
     /// # Errors
     /// Fails with the first obstacle to data that a list names.
@@ -209,6 +214,7 @@ impl DataScanner<'_> {
                 scan.leave_out(&part.place, problem.clone())?;
             }
         }
+        // Data that no list names is added smallest first, as far as it fits.
         optional.sort_by_key(|part| part.bytes);
         for part in optional {
             let with_it = [&scan.parts[..], std::slice::from_ref(&part)].concat();
@@ -270,8 +276,8 @@ impl DataScanner<'_> {
         Obstacles { cx: self.cx, stacks: self.stacks, probe: self.probe }
     }
 
-    /// Checks the real copies against the limit, and each disk against its floor. Returns the spare
-    /// snapshots that have to go for that.
+    /// Checks the space that the `parts` take against `snapshot_max_bytes`, and each disk against
+    /// `disk_floor`. Returns the spare snapshots that have to be deleted to keep that floor.
     fn check_space(
         &self,
         parts: &[Part],

@@ -1,5 +1,9 @@
-//! Reads the ties between compose services and data from their definitions and containers. Changes
-//! nothing.
+//! Reads from definitions and containers how the compose services of a service depend on data and
+//! on each other. Changes nothing.
+//!
+//! Suppose that `db` writes a volume, `backup` has `PGHOST: db`, and `web` depends on `db` and
+//! publishes a port. From such *ties*, `decide::snapshots` works out which new image calls for a
+//! snapshot, who has to stop for it, and through whom users could write afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -66,11 +70,14 @@ impl Members<'_> {
         Ok(DataTies::new(members, graph))
     }
 
-    /// The images with which these compose services exist. The `record` knows them by lasting ids.
+    /// The image id that each of these compose services has, so that a snapshot can be matched with
+    /// the release that wrote it. For a container of the release the id comes from the `record`,
+    /// whose ids stay valid.
     pub fn writers(&self, keys: &Keys, record: &Record) -> Writers {
         let image = |key: &ServiceKey| {
             let past = record.service(key);
-            // The container of a one-shot stays when its release goes back.
+            // The container of a one-shot stays when its release is rolled back, so it may have a
+            // later image than the release.
             let is_done = past.is_some_and(|it| it.completed) && record.attempt(key).is_none();
             let other = self
                 .observation
@@ -92,7 +99,8 @@ impl Members<'_> {
         for container in all.filter(|container| keys.contains(&container.key())) {
             let has_hook =
                 self.definitions(&container.key()).any(|it| !hooks::pre_start(it).is_empty());
-            // Nothing is known of one that somebody has removed.
+            // A container that somebody has removed counts as having run, since nothing is known of
+            // it.
             if self.engine.inspect(&container.id)?.is_none_or(|seen| {
                 has_run(&seen, since) || seen.state == State::Created && has_hook
             }) {
@@ -183,7 +191,7 @@ pub fn is_of_release(record: &Record, container: &Container) -> bool {
     record.service(&container.key()).is_some_and(|past| past.containers.contains(&container.id.0))
 }
 
-/// The way to a compose service from outside.
+/// How requests from outside the service can reach a compose service, if they can.
 fn reach(
     model: Model<'_>,
     key: &ServiceKey,
@@ -191,7 +199,7 @@ fn reach(
     open_networks: &BTreeSet<String>,
 ) -> Option<Reach> {
     let mode = definition["network_mode"].as_str().unwrap_or_default();
-    // The network may not exist yet.
+    // The network may not exist yet, so its driver is also read from the compose file.
     let is_in_lan = |name: &String| {
         let mut all =
             model.section("networks").filter(|(it, _)| model.real_name("networks", it) == *name);

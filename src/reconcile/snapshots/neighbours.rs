@@ -1,4 +1,10 @@
-//! Finds the containers of the host that could reach an owner or a client since a copy. Changes nothing.
+//! Finds the containers that could have called a compose service since a snapshot. Changes nothing.
+//!
+//! After a failed change, renew restores data by itself only if no user can have written to it. So
+//! it checks the *owners*, which mount the data writable, and their *clients*. If a tunnel has run
+//! in the network of `db`, for example, the tunnel is a *neighbour* that may have passed on a
+//! request. This file lists the neighbours, each with what `traffic` knows about the contact.
+//! `decide::snapshots::writers` draws the conclusion.
 
 mod outsiders;
 
@@ -31,7 +37,7 @@ pub struct Neighbourhood<'a> {
 }
 
 impl<'a> Neighbourhood<'a> {
-    /// Lists those that exist, and those that the `traffic` has seen.
+    /// Lists the containers that exist, and those that `traffic` has seen but that may be gone.
     ///
     /// # Errors
     /// Fails, as each method does, if the engine does not answer.
@@ -41,12 +47,12 @@ impl<'a> Neighbourhood<'a> {
             keep_networks(containers.get(&container.id), &mut container);
             containers.insert(container.id.clone(), container);
         }
-        // renew only asks `health.local_url`.
+        // renew's own container is no neighbour: it only requests `health.local_url`.
         containers.retain(|_, container| !container.is_renew());
         Ok(Neighbourhood { engine, traffic, own, containers, inspected: RefCell::default() })
     }
 
-    /// The compose services of the service that have run since the copy, apart from some `members`.
+    /// The compose services of the service that have run since the snapshot, apart from `members`.
     pub fn beside(&self, members: &Keys) -> Result<Keys, Problem> {
         let mut found = Keys::new();
         for container in self.containers.values() {
@@ -59,7 +65,8 @@ impl<'a> Neighbourhood<'a> {
         Ok(found)
     }
 
-    /// The containers of other compose services that have run where they could reach this one.
+    /// The other containers that have run since the snapshot and share a network, a network
+    /// namespace or a Unix socket with `container`. Its own replicas are left out.
     pub fn around(&self, container: &Container) -> Result<Vec<Neighbour>, Problem> {
         let (seen, mut found) = (self.inspect(container)?, Vec::new());
         let provider = self.provider(container)?;
@@ -97,7 +104,8 @@ impl<'a> Neighbourhood<'a> {
             return Ok(Contact::Unknown);
         };
         let contact = self.traffic.contact(watched, &other, addresses);
-        // Behind a VPN container, the address does not tell who has talked.
+        // If other containers share the network namespace of the provider, as behind a VPN
+        // container, the address does not tell which of them has talked.
         for sidecar in self.containers.values().filter(|it| it.id != provider.id) {
             if contact == Contact::Seen && self.provider(sidecar)?.id == provider.id {
                 return Ok(Contact::Unknown);
@@ -106,7 +114,8 @@ impl<'a> Neighbourhood<'a> {
         Ok(contact)
     }
 
-    /// A container of `compose run` is nobody's: it may do anything.
+    /// The key of a container of this service. A container of `compose run` gets none and counts as
+    /// foreign, since it may do anything.
     fn key_of(&self, container: &Container) -> Option<ServiceKey> {
         Some(container.key()).filter(|key| self.own.contains(key) && !container.is_one_off())
     }
@@ -116,7 +125,8 @@ impl<'a> Neighbourhood<'a> {
             || self.inspect(container)?.is_none_or(|seen| has_run(&seen, self.traffic.since)))
     }
 
-    /// The container whose network namespace a container has, which is mostly itself.
+    /// The container whose network namespace `container` uses. That is `container` itself, unless
+    /// its `network_mode` names another.
     fn provider<'c>(&'c self, container: &'c Container) -> Result<&'c Container, Problem> {
         let seen = if container.networks.is_empty() { self.inspect(container)? } else { None };
         let id = seen.as_ref().and_then(provider_of).map(|id| ContainerId(id.to_owned()));

@@ -1,4 +1,9 @@
-//! Finds what keeps one volume or folder from being copied and put back. Changes nothing that lasts.
+//! Finds what keeps one volume or folder from being copied into a snapshot and restored later.
+//! Changes nothing that lasts.
+//!
+//! A restore exchanges two folders in one step, which is impossible on NFS or for a mount point,
+//! for example. The checks run before any container stops, and in `renew doctor`, so that such an
+//! obstacle does not first show when a rollback needs the data.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -35,7 +40,8 @@ const PROBE_DEADLINE: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, PartialEq)]
 pub enum Probe {
     Everywhere,
-    /// Those that are not known to be good. A plan should write nothing, and a copy has its own probe.
+    /// Only those that are not known to be good. A plan should write nothing, and taking a snapshot
+    /// includes a probe of its own.
     InDoubt,
 }
 
@@ -48,7 +54,8 @@ pub struct Obstacles<'a> {
 }
 
 impl Obstacles<'_> {
-    /// Runs `cp` and `sync` as for a copy. Those of busybox and uutils lack options.
+    /// Runs `cp` and `sync` with the options that a snapshot needs. The versions of busybox and
+    /// uutils lack some of them.
     pub fn try_programs(&self) -> Result<(), Problem> {
         let no_folder = |cause| {
             impossible(
@@ -154,14 +161,14 @@ impl Obstacles<'_> {
         })
     }
 
-    /// A restore would take files of the commit back too.
+    /// Refuses a folder with files that are in git, since a restore would take those back too.
     fn check_untracked(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let top = real(self.cx.git.top());
         let inside =
             place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
         let Some(inside) = inside else { return Ok(()) };
         let listing = tree::list(self.cx.git, &self.cx.target.tree)?;
-        // A folder comes before its content, so the last entry is none.
+        // A folder is listed before its content, so the last entry is never a folder.
         listing.within(inside).last().map_or(Ok(()), |file| {
             Err(impossible(
                 format!("{data} has files that are in git, such as {}", file.path),
@@ -170,7 +177,8 @@ impl Obstacles<'_> {
         })
     }
 
-    /// A container that can write the folder of the copies may change them, as with `chown -R`.
+    /// Refuses data whose snapshots would lie below a writable mount. A container could change them
+    /// there, as with `chown -R`.
     fn check_holder(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let holder = places::holder(place);
         let mut mounts = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));

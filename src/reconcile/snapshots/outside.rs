@@ -1,5 +1,10 @@
-//! Finds what belongs with the data of a circle and would not go back with it: a database elsewhere, or
-//! another service that mounts the data. Changes nothing.
+//! Finds what belongs with the data of a snapshot but would not go back with it: a database
+//! elsewhere, or another service that mounts the data. Changes nothing.
+//!
+//! Suppose that `web` keeps its uploads in a volume and has `DB_HOST=shared`. Restoring only the
+//! uploads would put them out of step with that database. With such a *tie*, a snapshot that
+//! `snapshot: true` has taken is not restored automatically. The search covers one *circle*: the
+//! data that is copied at one moment, with the compose services that use it, its *members*.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,7 +35,7 @@ pub struct Outside<'a> {
 }
 
 impl Outside<'_> {
-    /// Finds the first such tie.
+    /// Finds the first tie of the circle to something outside it.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -39,7 +44,8 @@ impl Outside<'_> {
         let mut others = engine.lasting_containers()?;
         others.retain(|it| !keys.contains(&it.key()) && !it.is_renew());
         others.retain(|it| !is_stopped_orphan(self.state, it));
-        // What an inactive profile or an earlier commit has left is no other service.
+        // An exited container in a project of this service is a leftover of an inactive profile or
+        // an earlier commit, and not another service.
         others.retain(|it| {
             it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
         });
@@ -67,7 +73,8 @@ impl Outside<'_> {
         Ok(None)
     }
 
-    /// The variables of both versions of a compose service. Only a container shows those of its image.
+    /// The variables of the declared and the running version of a compose service. The containers
+    /// are inspected because only they show the variables that the image sets.
     fn variables(&self, key: &ServiceKey) -> Result<BTreeSet<(String, String)>, Problem> {
         let declared = self.members.definitions(key).filter_map(|it| it["environment"].as_object());
         let mut all = BTreeSet::new();
@@ -121,12 +128,14 @@ impl Outside<'_> {
         }
     }
 
-    /// Returns true for a member, and for a compose service without data.
+    /// Returns true if a restore cannot put a compose service out of step: it is a member of the
+    /// circle, or has no data.
     fn keeps_in_step(&self, key: &ServiceKey) -> bool {
         let mut containers = self.members.observation.containers_of(key);
         self.circle.members.contains(key) || containers.all(|it| written_by(it).is_empty())
     }
 
+    /// Returns true if `host` is a name, an alias or an address of the compose service `key`.
     fn is_called(&self, key: &ServiceKey, host: &str) -> bool {
         let mut names = Vec::from_iter(self.members.host_names(key).iter().map(str::to_owned));
         let definitions = self.members.keys.iter().flat_map(|it| self.members.definitions(it));
@@ -146,7 +155,8 @@ impl Outside<'_> {
         rests.any(|rest| domains.iter().any(|domain| domain == rest))
     }
 
-    /// Returns true if a path leads into a mount that is not copied, and that no database of the circle has.
+    /// Returns true if the socket at `path` lies in a mount that is not part of the snapshot, and
+    /// that no database of the circle shares.
     fn is_foreign_socket(&self, key: &ServiceKey, path: &Path) -> bool {
         let mounts_of = |key| self.members.observation.containers_of(key).flat_map(|it| &it.mounts);
         let mut mounts = mounts_of(key).filter(|it| {

@@ -1,4 +1,9 @@
-//! Finds the volumes and folders that `snapshot` names, among the mounts of a service. Changes nothing.
+//! Turns the entries of the setting `snapshot`, such as `db` or `./uploads`, into the volumes and
+//! folders that they name. Changes nothing.
+//!
+//! A person writes an entry as the compose file does. In the resolved stack (the *model*) the same
+//! mounts are `shop_db` and an absolute path, so each entry is looked up among the mounts of the
+//! service. Runs do that before a snapshot, and `renew validate` does it to find misspelt entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -23,10 +28,11 @@ use crate::text::suggest::nearest;
 /// The most of a compose file that is searched.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// Data with the compose services that declare it. A path is as compose has it, with its links.
+/// Volumes and folders, each with the compose services that mount it. A path is as compose has it:
+/// symbolic links are not resolved.
 pub type Places = BTreeMap<Data, BTreeSet<ServiceKey>>;
 
-/// The folder beside some data that holds its copies.
+/// The folder beside some data that holds its snapshots.
 pub fn holder(place: &Path) -> PathBuf {
     place.with_file_name(".renew-data")
 }
@@ -45,7 +51,8 @@ pub fn folder_of(engine: &Engine, data: &Data) -> Result<PathBuf, Problem> {
     })
 }
 
-/// Lists the build contexts of the `stacks` in which copies lie or would lie, each with their folder.
+/// Lists the build contexts of the `stacks` in which snapshots lie or would lie, each with the
+/// folder of those snapshots. A build could take them into an image, so the status warns of that.
 pub fn contexts_with_copies(
     service: &Service,
     stacks: &[Stack],
@@ -172,8 +179,11 @@ impl Searched<'_> {
         })
     }
 
-    /// The model has neither variables nor the folders of included files. So such a source is looked up
-    /// in the text, where it stands before its target. Nothing is found if that is ambiguous.
+    /// Finds the mounts for an entry such as `${DATA}/db`, or a path relative to an included file.
+    ///
+    /// The model shows neither variables nor the folders of included files. So the entry is looked
+    /// up in the text of the compose files, where it stands before its path in the container, and
+    /// the mount is found by that path. Nothing is found if that is ambiguous.
     fn by_text(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
         let texts = (self.texts)();
         let targets: BTreeSet<&Path> = texts.iter().flat_map(|it| targets_of(entry, it)).collect();

@@ -1,5 +1,9 @@
-//! Puts snapshots in the place of their data. Each exchange is atomic, and no container that mounts
-//! the data exists from before the first until after the last. Repeating it does nothing twice.
+//! Restores snapshots, by exchanging the folder of each with the folder of its data. The replaced
+//! data is thereby *set aside*, and not deleted.
+//!
+//! Each exchange is atomic. The containers that mount the data are removed before the first
+//! exchange, and none is created until after the last. The record is stored beforehand with the
+//! inode of each snapshot, so a run that continues after a kill can tell which exchanges are done.
 
 use std::path::Path;
 
@@ -55,7 +59,7 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
     Ok(())
 }
 
-/// Exchanges a copy with its data, unless a run that was killed has done so.
+/// Exchanges a snapshot with its data, unless a run that was killed has done so.
 fn exchange_once(copy: &DataCopy) -> std::io::Result<()> {
     if !copy.is_back() {
         folders::exchange(&copy.place, &copy.path)?;

@@ -1,8 +1,11 @@
-//! Sees who talks to the owners and clients of copied data. Makes no connection and changes nothing.
+//! Observes who talks to the *owners* of some data (the compose services that mount it writable)
+//! and to their clients after a snapshot. If a change fails, this can show that nobody has used
+//! `db` meanwhile, so that a restore loses nothing. Makes no connection and changes nothing.
 //!
-//! An owner starts again after its copy, in a new network namespace. From then on the kernel lists each
-//! address with which it has exchanged a packet. The kernel also forgets, so a run reads that table
-//! throughout. The knowledge is never stored: after a kill there is a gap, and so no sight.
+//! An owner starts again after the snapshot, in a new network namespace. From then on its ARP table
+//! lists each address with which it has exchanged a packet. The kernel drops old entries, so a run
+//! polls that table throughout. The result is never stored: after a kill of renew there is a gap,
+//! and a table with a gap cannot show that two containers never talked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -25,10 +28,10 @@ const GAP_MAX: Duration = Duration::from_secs(50);
 /// The first port that the kernel hands out to clients (ip(7), `ip_local_port_range`).
 const EPHEMERAL_PORTS: u16 = 32768;
 
-/// What a run has seen since a copy.
+/// What a run has seen since a snapshot.
 #[derive(Default)]
 pub struct Traffic {
-    /// The time of the copy.
+    /// The time of the snapshot.
     pub since: DateTime<Utc>,
     /// The compose services whose tables are read.
     watched: Keys,
@@ -40,7 +43,7 @@ pub struct Traffic {
     pub addresses: BTreeMap<ContainerId, BTreeSet<IpAddr>>,
     /// The starts that the engine has told of, also between two polls.
     pub visits: BTreeSet<Visit>,
-    /// True if another run has taken the copy, and so has seen what the neighbours did.
+    /// True if another run has taken the snapshot, so that this run has missed part of the traffic.
     is_late: bool,
     tables: BTreeMap<ContainerId, Table>,
 }
@@ -59,12 +62,12 @@ impl Traffic {
         Traffic { since, watched, ..Traffic::default() }
     }
 
-    /// The same for a run that has not been there from the copy on.
+    /// Like `of`, for a run that has not watched from the snapshot on.
     pub fn late(watched: Keys, since: DateTime<Utc>) -> Traffic {
         Traffic { is_late: true, ..Traffic::of(watched, since) }
     }
 
-    /// Looks if that is due. A poll that fails leaves a gap.
+    /// Polls if the interval has passed. A poll that fails leaves a gap.
     pub fn keep_up(&mut self, clients: &Clients<'_>) {
         let is_due = self.polled_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
         if is_due
@@ -104,7 +107,8 @@ impl Traffic {
             let has_gap = age.is_none_or(|age| age > GAP_MAX);
             Table { addresses: BTreeSet::new(), read_at: now, has_gap }
         });
-        // A datagram needs no answer, and only an answer leaves an entry.
+        // Only an answer leaves an entry in the table, and a UDP datagram needs none. So the table
+        // of a container that listens on UDP is never complete.
         let open = listening(seen.id.as_str(), seen.pid).map(without_clients).unwrap_or_default();
         let takes_datagrams = open.iter().any(|(_, protocol)| *protocol == Protocol::Udp);
         table.has_gap |= takes_datagrams || now - table.read_at > GAP_MAX;
@@ -132,19 +136,22 @@ impl Traffic {
         self.tables.get(id).into_iter().flat_map(|table| table.addresses.iter().copied())
     }
 
-    /// Returns true if no IPv4 address can be missing from those, up to the last poll.
+    /// Returns true if `peers` lists every IPv4 address that `watched` has talked to, up to the
+    /// last poll.
     pub fn has_all_peers(&self, watched: &Inspected) -> bool {
         let is_whole = |table: &Table| Some(table.read_at) >= self.polled_at && !table.has_gap;
         self.tables.get(&watched.id).is_some_and(is_whole) && self.has_one_life(watched)
     }
 
-    /// A restart empties the table of a container, and may give it a new address.
+    /// Returns true if a container runs and has not stopped since the snapshot. A restart empties
+    /// its table, and may give it a new address.
     fn has_one_life(&self, container: &Inspected) -> bool {
         container.has_process() && container.finished_at <= Some(self.since)
     }
 }
 
-/// Gives a container the networks that it has left since an `earlier` look. It was a neighbour there.
+/// Adds the networks that a container has left since an `earlier` observation, because it could
+/// reach the containers there until it left.
 pub fn keep_networks(earlier: Option<&Container>, container: &mut Container) {
     for network in earlier.into_iter().flat_map(|it| &it.networks) {
         if container.networks.iter().all(|now| now.name != network.name) {
@@ -153,13 +160,13 @@ pub fn keep_networks(earlier: Option<&Container>, container: &mut Container) {
     }
 }
 
-/// Returns false only if a container is seen to wait for nobody on any port.
+/// Returns false only if a container has completed, or is seen to listen on no port.
 pub fn may_listen(container: &Inspected) -> bool {
     let open = listening(container.id.as_str(), container.pid);
     !container.has_succeeded() && open.is_none_or(|open| !without_clients(open).is_empty())
 }
 
-/// Leaves out the UDP sockets from which a program asks others.
+/// Leaves out the UDP sockets on ephemeral ports, which a program opens for its own requests.
 fn without_clients(mut open: InnerPorts) -> InnerPorts {
     open.retain(|(number, protocol)| *protocol == Protocol::Tcp || *number < EPHEMERAL_PORTS);
     open

@@ -1,4 +1,10 @@
-//! Judges what a change has done while no run watched it. Changes nothing.
+//! Judges what a change may have done while no run watched it. Changes nothing.
+//!
+//! Suppose that renew takes a snapshot, starts a new `web` and is killed. The next run finds the
+//! change unfinished. If `web` has been crashing all along, the snapshot may still be restored
+//! automatically. If it may have served users, a restore would take their writes away, so the
+//! snapshot is kept for a person to decide. The evidence is what the engine remembers of starts,
+//! exits and health checks.
 
 use std::time::Duration;
 
@@ -23,9 +29,11 @@ const PROBES_KEPT: usize = 5;
 /// The time that the engine takes to run a health check, beyond that of the check itself.
 const PROBE_OVERHEAD: Duration = Duration::from_millis(300);
 
-/// The containers of a version that is not the release, which may have changed data. One that is only
-/// created counts once the old one is gone: its hook may have run, and the engine finishes a start
-/// although the run that asked for it was killed.
+/// The containers that an unfinished change has made for another version than the release. They may
+/// have changed data.
+///
+/// A container that is created but not started counts once the old one is gone: its hook may have
+/// run, and the engine finishes a start although the run that asked for it was killed.
 pub fn new_containers<'o>(
     record: &'o Record,
     observation: &'o Observation,
@@ -46,7 +54,8 @@ pub fn new_containers<'o>(
     })
 }
 
-/// Returns true if people may have written to the new version, or to anything since long.
+/// Returns true if users may have written through the new version. Once the snapshot, `taken` at
+/// that time, is older than `UNATTENDED_MAX`, any working container of the service counts.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -69,7 +78,8 @@ pub fn has_served(
     Ok(!is_recent && observation.containers.iter().any(Container::is_working))
 }
 
-/// One that runs counts only if others wait for it: a server may lack every sign of being one.
+/// Returns true for a container that does a job and exits. A container that still runs counts only
+/// if others wait for its completion, because a server may lack every sign of being a server.
 fn is_one_shot(stacks: &Stacks, container: &Container) -> bool {
     let Some((stack, definition)) = declared(&stacks.list, &container.key()) else { return false };
     let (model, name) = (stack.model(), &container.compose_service);
@@ -85,6 +95,7 @@ fn life(seen: &Inspected, now: DateTime<Utc>) -> Option<Life> {
     Some(Life { before, last_run, restarts: seen.restart_count, checks: checks(seen, last_run) })
 }
 
+/// Infers from the few results that the engine keeps whether the health check has ever passed.
 fn checks(seen: &Inspected, last_run: Duration) -> Checks {
     let Some(check) = &seen.healthcheck else { return Checks::Unknown };
     let longest =

@@ -1,4 +1,7 @@
-//! Finds the containers that mount some data. Changes nothing.
+//! Finds the containers that mount some volumes or folders (`places`). Changes nothing.
+//!
+//! Nothing may write to data while it is copied or restored. renew can stop the containers of the
+//! service itself, but a running writer of another service makes both impossible.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +15,7 @@ use crate::sys::disk::fs::real;
 pub struct Users {
     /// Those of the service, running or not.
     pub own: Vec<Container>,
-    /// Another one that runs and can write it.
+    /// A container that is not of the service, runs, and can write the data.
     pub foreign_writer: Option<Container>,
 }
 
@@ -95,9 +98,11 @@ impl Users {
     }
 }
 
-/// Selects the mounts of the data or of a part of it, and the writable ones of a folder above it.
-/// One that only reads such a folder sees an exchange, and disturbs no copy. Nor does another renew,
-/// such as the daemon beside a `docker compose run`.
+/// Selects the mounts of the data or of a part of it, and the writable mounts of a folder above it.
+///
+/// A container that only reads a folder above does not disturb a snapshot, and sees the restored
+/// data after an exchange. Another renew that mounts such a folder is harmless too, such as the
+/// daemon beside a `docker compose run`.
 fn reaching<'c>(
     engine: &Engine,
     container: &'c Container,

@@ -25,8 +25,9 @@ impl DataRecord {
             .collect()
     }
 
-    /// The copies that go back with a service from its `current` record to a release: those that are
-    /// tied to a compose service which changes, or else those of the change that it has left already.
+    /// The snapshots that go back with a service from its `current` record to a release: those that
+    /// are tied to a compose service which changes, or else those of the change that it has left
+    /// already.
     pub(crate) fn going_back(&self, current: &Record, release: &Release) -> Vec<&DataCopy> {
         let changes = |key: &ServiceKey| match (current.service(key), release.service(key)) {
             (Some(now), Some(then)) => !now.runs_as(then) || current.attempt(key).is_some(),

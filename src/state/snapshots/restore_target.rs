@@ -1,11 +1,13 @@
-//! Finds the release that `renew restore` starts on a copy, and checks that it would see that data.
+//! Finds the release that `renew restore` starts on a snapshot or on set-aside data, and checks
+//! that it would see that data.
 
 use std::path::Path;
 
 use crate::state::{DataCopy, Record, Release, ServiceRecord};
 use crate::sys::disk::fs::real;
 
-/// The release that has written the `parts` of a copy if that is among the `earlier`, else the current one.
+/// The release that has written the `parts` to restore if that is among the `earlier`, else the
+/// current one.
 ///
 /// # Errors
 /// Fails with a part that this release does not mount, as after a move to a new volume. Its restore would
@@ -24,7 +26,8 @@ pub(crate) fn release_for<'c>(
     unmounted.map_or(Ok(release.clone()), |copy| Err(*copy))
 }
 
-/// Returns true if a release mounts the place of a copy, also by following a move of its data.
+/// Returns true if a release mounts the place that `copy` is restored to, also by following a move
+/// of its data.
 fn mounts(record: &Record, release: &Release, copy: &DataCopy) -> bool {
     release.services().any(|(key, past)| {
         let moves = record.data.moves.get(&key.service);

@@ -1,7 +1,10 @@
-//! Finds the callers of a container that are none of its neighbours. Changes nothing.
+//! Finds the callers of a container that are not among its known neighbours, such as a script on
+//! the host that queries `db`. Such an *outsider* may have written data since the snapshot, which
+//! speaks against an automatic restore. Changes nothing.
 //!
-//! A container that crashes at once has lost its address before renew looks, and the engine keeps no note
-//! of it. So each start in the service that renew has missed accounts for one address of its network.
+//! An unknown address need not be an outsider. A container that crashes at once has lost its
+//! address before the next poll, and the engine keeps no note of it. So each start in the service
+//! that renew has missed accounts for one unknown address of its network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +15,8 @@ use crate::docker::engine::{AddressPool, Container, ContainerId, Visit};
 use crate::problem::Problem;
 
 impl Neighbourhood<'_> {
-    /// The worst that is known of such callers.
+    /// Returns the strongest sign of an outsider that may have called `container`, or `Never` if
+    /// there can have been none.
     pub fn outsider(&self, container: &Container) -> Result<Outsider, Problem> {
         let provider = self.provider(self.containers.get(&container.id).unwrap_or(container))?;
         if is_in(provider, "host") {
@@ -35,7 +39,8 @@ impl Neighbourhood<'_> {
             && self.traffic.has_all_peers(&seen)
             && provider.addresses().all(|it| it.is_ipv4())
         {
-            // A program on the host leaves no trace at a socket.
+            // The list of peers is complete, but a call to a Unix socket from the host leaves no
+            // trace in it.
             let has_socket = !folders_with_sockets(&seen).is_empty();
             return Ok(if has_socket { Outsider::Unknown } else { Outsider::Never });
         }
@@ -80,7 +85,8 @@ impl Neighbourhood<'_> {
         {
             *starts.entry(visit.container.clone()).or_default() += 1;
         }
-        // The engine may have dropped the events.
+        // The engine may have dropped the events of some starts, so its restart counts are used
+        // too.
         for container in self.engine.every_container()? {
             if self.key_of(&container).is_some()
                 && is_in(&container, network)
