@@ -1,4 +1,12 @@
-//! Carries out a plan, in waves along `depends_on`. The only place that changes containers.
+//! Carries out the planned actions of one service. This is the only place that changes containers.
+//!
+//! The stacks change in order, and each changes in waves along `depends_on`: if `web` depends on
+//! `db`, then `db` is replaced and verified before `web` is touched. Each compose service ends with
+//! a verdict (good, still starting, undecided or bad), from which the run decides on a rollback.
+//! Removals come last, unless a container is in the way of a new one.
+//!
+//! An apply does not sleep while containers come up. `advance` returns `Halt::Wait` instead, and
+//! the next call continues from `Remaining`.
 
 mod batch;
 pub mod blind;
@@ -38,9 +46,9 @@ use work::StackWork;
 
 pub use work::{Apply, Tree};
 
-/// The rest of an apply.
+/// The work that an apply has left to do. It is kept between two calls of `advance`.
 pub struct Remaining {
-    /// The positions of the unfinished stacks, in order. Those that have begun have their waves.
+    /// The positions of the unfinished stacks, in order. A stack that has begun has its waves.
     stacks: Vec<(usize, Option<StackWaves>)>,
     /// The removals that come last.
     removals: Vec<Action>,
@@ -58,9 +66,9 @@ impl Apply<'_> {
         Remaining { stacks: stacks.collect(), removals: last.into_iter().cloned().collect() }
     }
 
-    /// Carries out the actions stack by stack, and verifies earlier changes that are unproven.
-    /// Skips the dependents of a service that is not good. Returns the removals that are left for a
-    /// later run.
+    /// Carries out the actions stack by stack, and verifies the changes that earlier runs have left
+    /// unverified. Skips the dependents of a compose service that is not good. Returns the removals
+    /// that are left for a later run.
     ///
     /// # Errors
     /// When renew is asked to stop. Any other failure becomes a verdict on a compose service.

@@ -1,5 +1,9 @@
-//! Creates several compose services with one call of compose, and keeps their failures apart: a
-//! service that compose or the engine refuses does not fail the others.
+//! Creates several compose services of a wave with one call of compose, and keeps their failures
+//! apart.
+//!
+//! Compose abandons the whole call if one container is refused, as when the port of `web` is taken.
+//! The compose services that are still incomplete are then tried one by one, so that `web` does not
+//! fail `worker`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +45,7 @@ pub(super) fn create<'n>(
     for round in rounds(units, work.apply.turns, work.stack.project()) {
         let mut batches: BTreeMap<_, Vec<Unit<'n>>> = BTreeMap::new();
         for unit in round {
+            // Only units that need the same flags of compose can share a call.
             let flags = (work.has_pre_start(&unit), existing_for(&unit, wanted));
             batches.entry(flags).or_default().push(unit);
         }
@@ -49,6 +54,8 @@ pub(super) fn create<'n>(
             let result = match names.iter().all(|name| planned.contains(name)) {
                 true => up(work, &names, &work.scope, *existing),
                 // A stopped container that cannot be started may need compose after all.
+                // `work.scope` was chosen without its compose service, so the files are chosen
+                // again.
                 false => scope(work, &[planned.clone(), names.clone()].concat())
                     .and_then(|scope| up(work, &names, &scope, *existing)),
             };
@@ -127,16 +134,18 @@ fn blame(names: &[&str], result: Result<String, Problem>) -> Result<Complaints, 
     Ok(names.iter().map(|name| ((*name).to_owned(), complaint.clone())).into_map())
 }
 
-/// Selects the containers of a compose service, without unfinished replacements and those that
-/// were renamed.
+/// Selects the containers of a compose service. Leaves out the half-made replacements of compose,
+/// and the old containers that `start_first` has renamed.
 pub(super) fn containers_of<'c>(containers: &'c [Container], name: &str) -> Vec<&'c Container> {
     let own = containers.iter().filter(|container| container.compose_service == name);
     own.filter(|c| !is_temporary(&c.name) && Outgoing::of(c).is_none()).collect()
 }
 
 /// Adds compose's complaints to the bad verdicts that do not quote them yet, with a resolution if
-/// one is known. Nothing else explains a container that was never created or started. One that is
-/// missing after a success was taken by somebody else, which says nothing about its version.
+/// one is known. Nothing else explains a container that was never created or started.
+///
+/// If a container is missing although compose has succeeded, somebody else has removed it. The
+/// cause then becomes `Vanished`, which is not held against the new version.
 pub(super) fn add_complaints(verdicts: &mut BTreeMap<String, Verdict>, complaints: &Complaints) {
     for (name, complaint) in complaints {
         let Some(Verdict::Bad(problem)) = verdicts.get_mut(name) else { continue };

@@ -1,5 +1,8 @@
-//! Heals a service that can have no run: a newer renew wrote its record, or git fails.
-//! Creates no container and writes no file.
+//! Starts the stopped containers of a service that can have no ordinary run, because git fails or a
+//! newer renew wrote its record (its state file). Without this, a container that is down would stay
+//! down for as long as that trouble lasts.
+//!
+//! There is no plan to go by, so this creates no container and writes no file.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +15,11 @@ use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::vanished;
 use crate::state::{Record, StateDir, pause};
 
-/// Starts the stopped containers whose ids the record mentions. One that ended well and has no
-/// health check or restart policy may be a one-shot, and stays as it is. So does one that a tool has stopped.
+/// Starts the stopped containers whose ids occur in the text of the record, which works even if the
+/// record cannot be parsed.
+///
+/// A container that exited with 0 and has no health check or restart policy may be a one-shot, and
+/// stays as it is. So does a container that another tool has stopped on purpose, as for a backup.
 pub fn start_stopped(
     clients: &Clients<'_>,
     state: &StateDir,
@@ -53,8 +59,8 @@ pub fn start_stopped(
     Ok(())
 }
 
-/// Does that for the services of a pass that git has kept from beginning. One that is paused, or in the
-/// middle of a change, is left alone.
+/// Starts the stopped containers of the `services` when a failure of git has kept their runs from
+/// beginning. A service that is paused, or in the middle of a change, is left alone.
 pub fn without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
     for service in
         services.iter().filter(|it| !it.is_leaving() && state.has_record(it.name.as_str()))

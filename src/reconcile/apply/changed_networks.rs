@@ -1,8 +1,10 @@
-//! Removes networks whose definition changes, so that compose recreates them. Depending on its version,
-//! compose itself ignores the change, or gets stuck without the whole stack.
+//! Removes networks whose definition changes, as with a new subnet, so that compose recreates them.
+//! This happens before the first container is replaced. Depending on its version, compose itself
+//! ignores the change, or gets stuck if it is given only a part of the stack.
 //!
-//! The way forward needs consent, and fails if a network cannot be recreated. The way back to a release needs
-//! none, and must not fail: such a network then stays as it is.
+//! All containers in the network have to stop for this. So a change from git needs `renew accept`,
+//! and fails if the network cannot be recreated. A return to an earlier release needs no consent,
+//! and must not fail: a network that cannot be recreated then stays as it is.
 
 use serde_json::{Value, json};
 
@@ -21,9 +23,10 @@ use crate::state::Record;
 /// The kind of change that a run makes.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Way {
-    /// It follows git, except where a compose service gets the definition of its release.
+    /// The run follows git, except where a compose service gets the definition of its release.
     Ordinary,
-    /// It is a part of a rollback, also if that goes forward again.
+    /// The run is part of a rollback. That includes a return to the new version after the old one
+    /// has failed too.
     Back,
 }
 
@@ -34,7 +37,8 @@ pub fn changes(desired: &Desired, record: &Record, project: &str) -> bool {
 }
 
 impl Apply<'_> {
-    /// Removes the changed networks of one stack. Returns them, and those that stay on the way back.
+    /// Removes the changed networks of one stack. Returns them, together with the networks that a
+    /// rollback has to leave as they are.
     ///
     /// # Errors
     /// When a network has become impossible to recreate since the checks (then nothing was stopped), or the
@@ -74,7 +78,8 @@ impl Apply<'_> {
         Ok(changed)
     }
 
-    /// The containers in the `networks` are stopped but kept: their replacements take over the anonymous volumes.
+    /// Removes the `networks`. Their containers are stopped, dependents first, but are kept,
+    /// because their replacements take over the anonymous volumes.
     fn remove_networks(
         &self,
         stack: &Stack,
@@ -101,7 +106,8 @@ impl Apply<'_> {
     }
 }
 
-/// Makes each changed network that stays external in a `model`, so that compose does not recreate it.
+/// Declares each changed network that still exists as external in a `model`, so that compose does
+/// not recreate it.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

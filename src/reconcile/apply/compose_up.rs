@@ -1,4 +1,10 @@
-//! Runs `docker compose up`: prepares for it, retries it, and checks its result.
+//! Runs `docker compose up` for some compose services of a wave: prepares for it, retries it, and
+//! checks its result.
+//!
+//! Beforehand, the leftovers of a killed compose are cleared, and old containers give up the ports
+//! and names that the new ones need. A call that was only disturbed is repeated. Afterwards the
+//! containers themselves are checked, because a failed compose usually leaves the old container
+//! running, which would pass verification.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,11 +47,13 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Existing {
             && past.files == declared.files
             && past.env_sha256 == declared.env
     });
-    // Each flag needs an `up` of its own, and these services must share one.
+    // Compose services that share a namespace or volumes must be in one `up`, and so need the same
+    // flag.
     if work.is_created_together(&action.compose_service) {
         return Existing::Replace;
     }
-    // Scale up beside running containers. Unfinished ones have an unknown definition.
+    // Missing replicas are added beside the running ones. If none runs, any container that is there
+    // is unfinished and has an unknown definition, so it is replaced.
     if action.step == Step::Start && action.image.running.is_some() {
         return Existing::Keep;
     }
@@ -143,11 +151,11 @@ pub(super) fn up(
     Ok(String::new())
 }
 
-/// Starts those of the `old` containers that a compose has stopped `since` that time, and has not lived
-/// to replace. The engine may still be waiting for one of them to exit.
+/// Starts those of the `old` containers that compose has stopped `since` that time, and did not
+/// replace because it was killed. The engine may still be waiting for one of them to exit.
 ///
-/// One whose mounted files have moved would start as a mix of two commits. It is left down, so that the
-/// rollback restores its files first.
+/// A container whose mounted files are at the new commit already would start as a mix of two
+/// commits. It is left down, so that the rollback restores its files first.
 fn start_again(
     work: &StackWork<'_>,
     old: &[Container],
@@ -198,7 +206,9 @@ fn complaint_of(done: &Done) -> String {
     if summary.is_empty() { format!("compose {}", done.exit) } else { summary }
 }
 
-/// The containers and networks that no `up` of the stack may see.
+/// The containers and networks that no `up` of the stack may see, because it would replace or
+/// remove them: old containers that `start_first` has renamed, `pre_start` hooks, and networks
+/// under a former name.
 ///
 /// # Errors
 /// When the engine does not answer.
@@ -239,9 +249,10 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
     }
 }
 
-/// Stops the containers that still have a port, a name, an address or data that one of `names`
-/// takes over. They are replaced later in this run, because of a swap or a dependency. A container
-/// frees its name by taking the temporary name that compose uses during a recreate.
+/// Stops each container (a giver) that still has a port, a name, an address or data that one of
+/// `names` (the taker) needs. A giver is normally replaced before its taker, but comes later in
+/// this run if the two swap, or if it depends on the taker. A giver frees its name by taking the
+/// temporary name that compose uses during a recreate.
 fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
     let engine = work.apply.clients.engine()?;
     let model = work.stack.model();

@@ -1,4 +1,9 @@
-//! Lets a proxy drop old containers while they still answer. Nothing here fails a change.
+//! Lets a proxy drop old containers while they still answer, so that their stop loses no request.
+//! This is the last step before `update_order: "start_first"` removes them.
+//!
+//! `drain_command` runs in each old container, and is meant to make its health check fail. renew
+//! waits for that, and then for the time in `drain`. A command that fails or has no effect in time
+//! gives a warning, and never fails the change.
 
 use std::time::Duration;
 
@@ -10,12 +15,13 @@ use crate::config::value::duration::show;
 use crate::docker::engine::{Container, ExecId, Inspected, exec_exit_code, start_exec};
 use crate::problem::Problem;
 
-/// The health checks that pass after `drain_command` before it counts as not meant to fail them.
+/// If this many health checks pass after `drain_command`, the command is taken not to affect them,
+/// and the wait for a failing check ends.
 const PASSES_MAX: usize = 2;
 
 /// The drain of the running containers of one compose service.
 pub(super) struct Draining {
-    /// The containers that a proxy may still take for good.
+    /// The containers to which a proxy may still send requests.
     pending: Vec<(Container, Awaited)>,
     /// The monotonic time at which the commands began.
     began: Duration,
@@ -89,6 +95,8 @@ impl Awaited {
     }
 }
 
+/// Returns true if a container is still healthy, but worth waiting for: a check has failed already,
+/// or too few have run `since` the command to tell.
 fn may_turn_unhealthy(seen: &Inspected, since: DateTime<Utc>) -> bool {
     let checks = seen.probes.iter().filter(|probe| probe.start > since).count();
     seen.has_process() && seen.is_healthy() && (seen.failed_probes > 0 || checks < PASSES_MAX)

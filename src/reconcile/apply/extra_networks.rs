@@ -1,4 +1,6 @@
-//! Joins new containers, before their first start, to the networks that their predecessors had got by hand.
+//! Joins new containers, before their first start, to the networks that their predecessors had got
+//! by `docker network connect`. Compose does not know of these networks, so a proxy that was
+//! connected to another stack by hand would lose that stack with each update.
 
 use super::work::StackWork;
 use crate::docker::engine::{EngineError, State, connect};

@@ -1,5 +1,25 @@
-//! Creates containers as `docker compose up` in the working tree would: from the same files, with
-//! the same hash and labels. A later `up` by hand then finds nothing to do.
+//! Chooses the files and flags with which compose creates containers, so that they are the same as
+//! after `docker compose up -d` in the working tree.
+//!
+//! Compose notes in the labels of a container which files it has read and a hash of the definition.
+//! If renew's containers differed there, a later `up -d` by hand could recreate them for no reason.
+//! But the plan was made from a model (the output of `docker compose config`) that was resolved in
+//! the export, a private copy of the commit, and the working tree may say something else. Suppose
+//! that the commit gives `web` the image `shop:2`, and that somebody edits `compose.yml` to
+//! `shop:3` during the pull. The plan has checked only `shop:2`, so that is what compose has to
+//! create.
+//!
+//! The steps are these:
+//!
+//! - `scope` chooses the files before the first wave of a stack. It takes those of the working tree
+//!   if they yield the planned model. Otherwise it writes that model to a file in the state
+//!   directory, and compose reads this file instead.
+//! - `up` checks the working tree again right before each call of compose, because minutes may have
+//!   passed, and a script or a container may have written to it.
+//! - `up_by_hand` chooses the flags. `--no-deps` would keep compose away from `db` while it creates
+//!   `web`, but up to compose 2.26 it also drops `depends_on` from the hash and the labels. So
+//!   `web` is created without that flag and started separately, provided that compose leaves `db`
+//!   alone.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,6 +63,7 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
         }
         pin_mounted_images(work.apply.clients, stack.model(), &mut model["services"][name])?;
     }
+    // The files in the working tree have none of the adjustments above.
     if model == stack.resolved.model
         && let Some(scope) = worktree_scope(work.apply, stack, names)
     {
@@ -51,8 +72,9 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
     write_model(work, &model)
 }
 
-/// The id of the image that the plan has for a compose service, if the reference in its model names
-/// another by now. That one may be waiting, or have failed.
+/// Returns the id of the planned image of a compose service, if its reference (such as `db:latest`)
+/// names another image by now. That other image may be an update that waits, or one that has
+/// failed.
 fn id_unless_named(work: &StackWork<'_>, name: &str) -> Result<Option<String>, Problem> {
     let model = work.stack.model();
     let Some((declared, service)) = work.services.get(name).zip(model.service(name)) else {
@@ -66,7 +88,8 @@ fn id_unless_named(work: &StackWork<'_>, name: &str) -> Result<Option<String>, P
     Ok((!is_named).then_some(planned))
 }
 
-/// Lets a service mount the planned images by their ids where their names have moved, as in a rollback.
+/// Makes the `type: image` mounts of a compose service name the planned images by their ids, where
+/// the names have moved to other images, as in a rollback.
 fn pin_mounted_images(
     clients: &Clients<'_>,
     model: Model<'_>,
@@ -81,7 +104,8 @@ fn pin_mounted_images(
             {
                 id
             }
-            // Compose would ask a registry for a source that names a service.
+            // A source may name a compose service, which compose would look for in a registry. So
+            // the mount gets the reference of the image instead.
             Some(_) | None => &reference,
         };
         let mounts = service["volumes"].as_array_mut().into_iter().flatten();
@@ -92,8 +116,8 @@ fn pin_mounted_images(
     Ok(())
 }
 
-/// Returns the planned model. If a network or volume that only other services need is missing or
-/// foreign, narrows the model to `names`: compose would try to create it or insist on it, and fail.
+/// Returns the planned model, narrowed to `names` if a network or volume that only other compose
+/// services need is missing or foreign. Compose would try to create it or insist on it, and fail.
 fn model_for(clients: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Value, Problem> {
     let engine = clients.engine()?;
     let (model, narrow) = (stack.model(), stack.model().narrowed_to(names));
@@ -159,6 +183,7 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
+    // `discover` has found a flaw in the files of a stack, so it is not deployed from them.
     if apply.service.discovered.iter().any(|member| member.flaw.is_some()) {
         return None;
     }
@@ -166,8 +191,9 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     if !stack.resolved.decrypted.is_empty() {
         return None;
     }
-    // Containment was checked in the export. In the working tree the same path may lead to another
-    // file, and an optional file may exist: in the state directory, or behind a container's link.
+    // What a `contained` service may read was checked in the export. In the working tree the same
+    // path may lead to another file, and an optional file may exist: in the state directory, or
+    // behind a link that a container has made.
     if apply.service.contained.is_some() {
         return None;
     }
@@ -188,7 +214,9 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     matches.then_some(scope)
 }
 
-/// Returns true if the working tree has every input of the model as compose read it.
+/// Returns true if the working tree is known to have every input of the model as compose read it,
+/// which saves a second `compose config`. That is never so for a model with parts of an earlier
+/// version.
 fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
     apply.tree == Tree::Follows
         && apply.stacks.fallen_back.is_none()
@@ -206,8 +234,9 @@ fn untracked_unchanged(stack: &Stack, top: &Path) -> bool {
     })
 }
 
-/// Returns true if the tracked inputs of the model match the commit, and no container can write
-/// any input before compose reads it again.
+/// Returns true if the tracked inputs of the model match the commit, and no container can write any
+/// input before compose reads it again. The files are hashed on disk, because git can overlook an
+/// edit.
 fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
     let Some(named) = &stack.resolved.named else { return false };
     let read = named.iter().chain(&stack.resolved.tracked);
@@ -268,6 +297,8 @@ pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     up_by_hand(work, &Up { scope: &scope, ..*up })
 }
 
+/// Returns true if the working tree yields the planned model at this moment. If an untracked input
+/// such as `.env` was written meanwhile, compose resolves the files again to tell.
 fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
     apply.stacks.env.is_unchanged()
         && is_untouched(apply, stack)
@@ -275,8 +306,8 @@ fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
             || reads_as_planned(apply, up.scope, stack, up.services))
 }
 
-/// Includes the dependencies, as an `up` by hand does, if compose would leave their containers
-/// alone. Otherwise uses `--no-deps`.
+/// Creates the containers with their dependencies in the project, as an `up` by hand does, if
+/// compose would leave the containers of those dependencies alone. Otherwise uses `--no-deps`.
 fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let compose = work.apply.clients.compose()?;
     let dependencies = work.stack.model().below(up.services);
@@ -284,6 +315,8 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         return up_alone(work, up);
     }
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
+    // Each dependency is scaled to the number of containers that it has, so that compose adds and
+    // removes none.
     let (mut own, mut others) = (Vec::new(), Vec::new());
     let mut scales: DependencyScales = dependencies.into_iter().map(|name| (name, 0)).into_map();
     for container in &containers {
@@ -295,6 +328,8 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
             others.push(container.name.as_str());
         }
     }
+    // If nothing is to be replaced, `--no-recreate` protects the dependencies. Otherwise a dry run
+    // of compose has to show that they stay.
     let keeps = up.existing == Existing::Keep || own.is_empty();
     let is_own = |name: &str| {
         let owner = work.stack.model().container_owner(name);
@@ -312,7 +347,8 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     }
 }
 
-/// Leaves the dependencies out. One call of compose does it all, unless something has to precede the start.
+/// Runs compose with `--no-deps`. One call creates and starts the containers, unless a `pre_start`
+/// hook or a network that was joined by hand has to come before the start.
 fn up_alone(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let compose = work.apply.clients.compose()?;
     if !work.has_pre_start(up.services) && extra_networks::owed(work, up.services).is_empty() {
@@ -322,8 +358,10 @@ fn up_alone(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     if created.ok() { start_created(work, up, created) } else { Ok(created) }
 }
 
-/// Starts new containers through the engine. Uses compose if it has to copy files in or run hooks,
-/// and after a failure, because its error messages are better. Those with a `pre_start` are left to their wave.
+/// Starts new containers through the engine. Compose starts them instead if it has to copy files
+/// in, run hooks or order containers that share a namespace or volumes. It also tries after a
+/// failure, because its error messages are better. Containers with a `pre_start` hook are left for
+/// `wave` to start.
 fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Done, Problem> {
     extra_networks::join(work, up.services)?;
     if work.has_pre_start(up.services) {

@@ -1,5 +1,10 @@
-//! Starts and restarts existing containers: through the engine, or through compose if they have
-//! lifecycle hooks. Only the hooks of the definition that a container was created from may run.
+//! Starts and restarts existing containers, which this module calls a launch.
+//!
+//! A plain container is launched through the engine, since `compose up` might recreate it. The
+//! engine knows nothing of `pre_start` and `post_start` hooks, so a container with hooks goes
+//! through compose, which gets a model of just that compose service. Only the hooks of the
+//! definition that the container was created from may run: a stopped `shop:1` must not run the
+//! migration that git has for `shop:2`.
 
 mod pre_start;
 
@@ -44,7 +49,8 @@ pub(super) struct Version<'v> {
     pub definition: Value,
     /// The object ids of its mounted files.
     pub files: &'v BTreeMap<String, String>,
-    /// Recognises the other containers of this version. `pre_start` runs only if none of them does.
+    /// Recognises the other containers of this version. `pre_start` runs once for all replicas, so
+    /// it is skipped if one of them is running.
     pub is_replica: &'v dyn Fn(&Container) -> bool,
 }
 
@@ -53,22 +59,23 @@ pub(super) struct Version<'v> {
 pub(super) enum Launched {
     /// Nothing is left to do.
     Done,
-    /// A hook outlasts the run, as this text says. A later run goes on from there.
+    /// A hook is still running when the run stops waiting, as this text says. A later run continues
+    /// from there.
     Later(String),
 }
 
-/// The part that one call of compose has in the `pre_start` hooks of a container.
+/// What one call of compose does about the `pre_start` hooks of a container.
 enum PreStart<'h> {
-    /// It does not know of them.
+    /// Compose gets a model without the hooks.
     Skips,
-    /// It creates the container of this one, and may change nothing else.
+    /// Compose creates the container of this hook, and may change nothing else.
     Creates(&'h Value, NewHook),
-    /// It runs these.
+    /// Compose runs these hooks itself.
     Runs(&'h [Value]),
 }
 
 impl Launcher<'_> {
-    /// Starts or restarts a container, and keeps the thread while its hooks run.
+    /// Starts or restarts a container, and blocks the calling thread while its hooks run.
     ///
     /// # Errors
     /// When the engine refuses, a `pre_start` fails or takes too long, compose cannot be run or
@@ -88,7 +95,7 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    /// Starts or restarts an observed container. Waits without a thread while a hook runs.
+    /// Starts or restarts an observed container. Returns `Halt::Wait` while a hook runs.
     ///
     /// # Errors
     /// As [`Launcher::launch`].
@@ -123,6 +130,8 @@ impl Launcher<'_> {
         let mut running = self.others(&version.key, id)?;
         running.retain(|other| other.state == State::Running);
         if before.state != State::Running && !running.iter().any(version.is_replica) {
+            // Beside an old container that still serves, the hook must not take requests, so it
+            // does not get the name of the compose service in DNS.
             let aliases = if running.is_empty() { Aliases::OfService } else { Aliases::None };
             if let Some(end) = self.run_pre_start(&before, version, aliases)? {
                 return Ok(end);
@@ -136,7 +145,8 @@ impl Launcher<'_> {
         Ok(self.start_by_compose(&before, version, launch, PreStart::Skips)?)
     }
 
-    /// Lets compose launch a container, and fails unless that was started.
+    /// Lets compose launch a container. A complaint of compose is an error only if the container
+    /// was not started.
     fn start_by_compose(
         &self,
         before: &Inspected,
@@ -251,7 +261,8 @@ impl Launcher<'_> {
     }
 }
 
-/// Opens a view of the engine for compose, unless the `rules` are empty.
+/// Opens a view of the engine for compose: a private socket that passes requests on, and hides or
+/// refuses what the `rules` say. Returns `None` if the rules are empty.
 ///
 /// # Errors
 /// When its socket cannot be created, or the engine does not answer.

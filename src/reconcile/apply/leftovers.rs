@@ -1,5 +1,9 @@
-//! Cleans up after a compose that was killed during a recreate. It leaves a container with a
-//! temporary name, on which the next compose fails, or which it runs under that name for ever.
+//! Cleans up after a compose that was killed while it recreated a container. This runs before each
+//! `up`.
+//!
+//! Compose creates the replacement under a temporary name, removes the old container, and then
+//! renames the new one. A kill in between leaves a container with the temporary name. The next
+//! compose fails on it, or runs it under that name for ever.
 
 use std::time::Duration;
 
@@ -60,7 +64,8 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
                 tolerate_missing(engine.remove_by_force(&old.id))?;
                 tolerate_missing(engine.rename(&leftover.id, name))?;
             }
-            // The container handed its name over to another one, and is about to be replaced.
+            // renew itself has given the container this name, to free the real one for another
+            // container. It is about to be replaced.
             None if containers.iter().any(|other| other.name == name) => {}
             None => match engine.rename(&leftover.id, name) {
                 Ok(()) => log::info!("{} is called {name} again", leftover.name),

@@ -1,5 +1,8 @@
-//! Removes networks that have got another name, or whose project was renamed or taken down. Volumes are
-//! never touched.
+//! Removes networks that nothing will use again: git has given the network another name, or its
+//! project was renamed or taken down. A network that still has a container stays. Volumes are never
+//! touched.
+//!
+//! `changed_networks` handles a network that keeps its name and gets another definition.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +15,9 @@ use crate::problem::foreign::engine::is_network_gone;
 use crate::reconcile::preflight::{belongs_to, is_own};
 use crate::stacks::stack::Stack;
 
-/// Lists the networks that containers of a stack are in, and for whose key it declares another name.
-/// Compose 5 would remove them in the first `up`, while the containers of later waves still use them.
+/// Lists the old networks of a stack whose key in the compose file has another `name` by now. They
+/// are hidden from compose, because compose 5 would remove them in the first `up`, while the
+/// containers of later waves still use them.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -74,7 +78,8 @@ pub fn remove_unused(clients: &Clients<'_>, project: &str) -> Result<(), Problem
     remove_empty(clients, &networks)
 }
 
-/// Removes those `networks` that no container is in. A stopped one could not start without its own.
+/// Removes those `networks` that no container is in. Stopped containers count, because they could
+/// not start without their network.
 fn remove_empty(clients: &Clients<'_>, networks: &[NetworkInspected]) -> Result<(), Problem> {
     let engine = clients.engine()?;
     for network in networks {

@@ -1,8 +1,11 @@
-//! Stops the orphans that are kept for their anonymous volumes, and readies them for a new start.
+//! Stops an orphan (a container whose compose service has left git) that is kept for its anonymous
+//! volumes, and readies it for a new start if the compose service returns. A revert would not find
+//! those volumes again if the container were removed.
 //!
-//! The engine starts a stopped container with the host if its restart policy is `always` or `on-failure`.
-//! So an orphan loses its policy, and gets the declared one when it returns. Its entry in the state is
-//! written before either effect, and says when both are done, so the run after a kill does the rest.
+//! The engine starts a stopped container with the host if its restart policy is `always` or
+//! `on-failure`. So an orphan loses its policy, and gets the declared one when it returns. Its
+//! entry in the state directory is written before the stop and the change of policy, and says when
+//! both are done, so the run after a kill does the rest.
 
 use std::time::Duration;
 
@@ -36,7 +39,7 @@ pub(super) fn stop(
     };
     let stage = match updated {
         Ok(()) => Stage::Stopped,
-        // Podman can do that only from 5.1 on.
+        // Podman can change a restart policy only from 5.1 on.
         Err(refusal @ EngineError::Refused { .. }) => {
             log::debug!("{} keeps its restart policy: {refusal}", seen.name);
             Stage::StoppedWithPolicy
@@ -82,8 +85,9 @@ pub fn restore_policy(
     if has_none && name != "no" { engine.set_restart_policy(id, (&name, tries)) } else { Ok(()) }
 }
 
-/// Returns true if the `containers` are what compose would create now, and all that they refer to by its id
-/// is still there.
+/// Returns true if the `containers` are what compose would create now, and can simply be started. A
+/// container refers to its networks and to the containers that it shares something with by their
+/// ids. So its networks must be the very same, and it must have no such link to another container.
 fn are_as_declared(
     work: &StackWork<'_>,
     action: &Action,

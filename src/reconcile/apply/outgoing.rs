@@ -1,5 +1,10 @@
-//! Renames old containers for `update_order: "start_first"`, and puts them back. Under its other
-//! name such a container keeps running, and compose does not get to see it.
+//! Renames old containers for `update_order: "start_first"`, and gives them their names back in a
+//! rollback.
+//!
+//! Compose stops the old container before it starts the new one. To let both run side by side (an
+//! overlap), renew renames `shop-web-1` to `shop-web-1_old_ID` and hides it from compose, which
+//! then creates a new `shop-web-1`. The renamed container is called outgoing, and keeps serving.
+//! `overlap` removes it once its successor is good.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,8 +18,9 @@ use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::report::{Order, STEP_LOG};
 
-/// Prepares for the new containers of an action: renames the old ones, unless others serve
-/// already. If the action stops first, removes those of an earlier overlap instead.
+/// Prepares for the new containers of an action: renames the present ones, unless outgoing
+/// containers of an earlier try still serve. If the action stops first, removes such outgoing
+/// containers instead.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
@@ -48,8 +54,8 @@ pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
         && serving(observation.outgoing_of(key)).into_iter().all(is_recorded)
 }
 
-/// Carries out a rollback with the containers that were renamed. A new one that is healthy may be
-/// taking requests, so it is left to be drained.
+/// Carries out a rollback by giving the outgoing containers their names back. A new container that
+/// is healthy may be taking requests, so it is only renamed here, and is drained later.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
@@ -72,8 +78,8 @@ pub(super) fn put_back(apply: &Apply<'_>, action: &Action) -> Result<(), Problem
     Ok(())
 }
 
-/// Returns their names to the containers that were renamed for successors which never came. The
-/// next run repeats what fails.
+/// Gives their names back to containers that were renamed for successors which were never created.
+/// If a rename fails, the next run tries again.
 pub fn restore_names(clients: &Clients<'_>, observation: &Observation) {
     for old in serving(observation.containers.iter()) {
         let name = usual_name(old);

@@ -1,5 +1,11 @@
-//! Ends the overlap of a compose service whose new containers are good: soaks them, then drains and
-//! removes the old ones. Every step waits without a worker.
+//! Ends an overlap, in which the old containers of a compose service run beside the new ones
+//! (`update_order: "start_first"`).
+//!
+//! Once the new containers are verified, they have to stay up for `verify.soak`, and
+//! `health.local_url` has to answer. Until then a rollback can keep the old containers. These are
+//! then drained, so that a proxy drops them, and removed. At the end the new containers have to
+//! pass one more health check on their own. A step that has to wait returns `Halt::Wait`, so that
+//! it occupies no worker thread.
 
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -31,11 +37,13 @@ pub(super) struct Overlap {
 }
 
 enum Phase {
+    /// Watches the new containers for `verify.soak`.
     Soak,
     /// Asks `health.local_url`, since this monotonic time.
     Url(Duration),
     Drain(Draining),
-    /// A thread for each container, since a stop lasts as long as its program likes.
+    /// Removes the old containers, each on a thread of its own, since a stop lasts as long as the
+    /// program in the container takes to exit.
     Remove(Vec<JoinHandle<Result<(), EngineError>>>),
     /// Waits for a health check that no old container can have answered.
     Alone,
@@ -68,6 +76,8 @@ impl Overlap {
             let subject = subject(work, &self.name, action, &containers_of(&self.new, &self.name));
             Watch::new(clients, subject.into_iter().collect())
         });
+        // The names show whether a drain had begun before. A drained container is never used again,
+        // so there is no point in a soak for its sake.
         let is_begun = self.old.iter().all(|old| Outgoing::of(old) == Some(Outgoing::Draining));
         loop {
             self.phase = match &mut self.phase {
@@ -119,7 +129,8 @@ fn verdict_of(watch: &Watch) -> Verdict {
     watch.verdicts().next().map_or(Verdict::Good, |(_, verdict)| verdict)
 }
 
-/// The run would record a change that is still starting as carried out.
+/// Turns `Starting` into `Undecided`. The run would record `Starting` as a deployed change,
+/// although the old container still runs.
 fn left_open(verdict: Verdict) -> Verdict {
     match verdict {
         Verdict::Starting => {
@@ -129,7 +140,9 @@ fn left_open(verdict: Verdict) -> Verdict {
     }
 }
 
-/// Waits for `health.local_url`, unless another part of the change could explain its silence.
+/// Waits for `health.local_url`, and returns a problem if it stays silent. Does not ask in a
+/// rollback, or if the change also has containers that do not start first, since these could
+/// explain the silence.
 fn ask_url(work: &StackWork<'_>, since: Duration) -> Result<Option<Problem>, Halt> {
     let apply = work.apply;
     let is_alone = work.actions.iter().map(|action| action.key()).all(|key| {

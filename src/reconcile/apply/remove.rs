@@ -1,4 +1,9 @@
-//! Removes orphans and surplus replicas through the engine. Never removes a volume.
+//! Removes orphans (containers whose compose service has left git) and surplus replicas through the
+//! engine. Never removes a volume.
+//!
+//! A removal normally comes last in an apply, so that an orphan can stay if its successor fails. It
+//! comes first if the container has something that a new one needs, as when `web` is renamed to
+//! `frontend` and keeps its port. The action that needs it is called the taker.
 
 use std::time::Duration;
 
@@ -29,7 +34,8 @@ pub(super) fn is_in_the_way(apply: &Apply<'_>, leaving: &Action, actions: &[Acti
     if apply.stacks.had_another_name(&leaving.project) {
         return true;
     }
-    // An orphan that has stopped for a network or a snapshot is not started again.
+    // An orphan that is to be stopped and kept comes first if renew has stopped it already, for a
+    // network or a snapshot. It is not started again.
     let has_stopped =
         leaving.containers.iter().any(|id| apply.clients.own_stops.borrow().contains(id));
     leaving.only_stops() && has_stopped

@@ -1,4 +1,10 @@
-//! Replaces the replicas of a compose service one by one, for `update_order: "one_by_one"`.
+//! Replaces the replicas of a compose service one by one, for `update_order: "one_by_one"`, so that
+//! the others serve meanwhile.
+//!
+//! Compose would recreate `web-1`, `web-2` and `web-3` in one go. So each call reaches the engine
+//! through a private socket that hides all replicas but one. The new replica is verified, and has
+//! to stay up for `verify.soak`, before the next is touched.
+//!
 //! Nothing is stored: an interrupted change begins again.
 
 use std::cmp::Reverse;
@@ -26,7 +32,7 @@ type Number = Option<u32>;
 pub(super) struct OneByOne {
     action: Action,
     phase: Phase,
-    /// True if replicas are missing. They come first, so that there is one to spare.
+    /// True if replicas are missing. They are added first, so that there is one to spare.
     adds: bool,
     outdated: BTreeSet<Number>,
     surplus: BTreeSet<Number>,
@@ -36,6 +42,7 @@ pub(super) struct OneByOne {
 
 /// The part of the current step that is due.
 enum Phase {
+    /// A replica is replaced, or the missing ones are added, or the surplus ones are removed.
     Change,
     /// The new containers wait for a `pre_start` hook.
     Start,
@@ -76,8 +83,8 @@ impl OneByOne {
         Some(OneByOne { action, phase, adds, outdated, surplus, complaint })
     }
 
-    /// Takes the steps for as long as all replicas behind them are good. The soak after the last
-    /// one is left to the run.
+    /// Takes step after step, for as long as the replicas that are done stay good. The soak after
+    /// the last step is left to the run, which soaks all changed containers.
     ///
     /// # Errors
     /// When compose or the engine does not carry out a step, or renew is asked to stop.
@@ -120,7 +127,8 @@ impl OneByOne {
                     let why = "a new replica was stopped or started again while it was verified";
                     return Ok(Verdict::Undecided(why.to_owned()));
                 }
-                // The run would record a change that is still starting as carried out.
+                // The run would record `Starting` as a deployed change, although old replicas
+                // remain.
                 Verdict::Starting => {
                     return Ok(Verdict::Bad(stalled(&self.action.compose_service)));
                 }
@@ -221,7 +229,8 @@ fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bo
         && is_recorded(work, container)
 }
 
-/// Returns true for a replica of this very target that an earlier run left running undecided.
+/// Returns true for a replica that an earlier run created in the very version that is wanted now,
+/// and left running with an undecided verdict. It is verified again instead of being replaced.
 fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
     let Observation { record, observed, .. } = work.apply.observation;
     let declared = work.services.get(&container.compose_service);

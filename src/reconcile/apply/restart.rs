@@ -1,4 +1,8 @@
-//! Restarts that verification asks for. They keep the containers, and so lose no data.
+//! Restarts containers during the verification of a change, where they would otherwise make it look
+//! bad. Examples are a `web` that crashed while `db` was down and sits out the engine's restart
+//! delay, and a proxy that still has the address of a replaced container.
+//!
+//! A restart keeps the container, and so loses no data.
 
 use std::time::Duration;
 
@@ -31,8 +35,9 @@ pub fn watching(
     result
 }
 
-/// Restarts a dependent that has run since before another container was `replaced`, so that it looks
-/// the address up again. Returns false if it has been restarted or stopped meanwhile.
+/// Restarts the container `which` if it has run since before the time at which another container
+/// was `replaced`, so that it looks up the address of that container again. Returns false if it has
+/// been restarted or stopped meanwhile.
 ///
 /// # Errors
 /// Fails if the engine refuses or does not answer.

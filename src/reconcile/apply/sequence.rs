@@ -1,4 +1,9 @@
-//! Decides the order in which the compose services of a stack change. Pure.
+//! Decides the order in which the compose services of a stack change. Makes no request and changes
+//! nothing.
+//!
+//! The order is that of `depends_on`, with two additions. Containers that share a namespace or
+//! volumes are created together. And a one-shot that others wait for, such as a migration, runs
+//! before the other changes from git.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,7 +91,8 @@ pub fn blocked_by_unhealthy(
         let dependencies = depends_on.get(&action.project).and_then(|all| all.get(name));
         for (dependency, condition) in dependencies.into_iter().flatten() {
             let needed = ServiceKey::new(&action.project, dependency);
-            // An open change is verified first, and its dependents wait for the verdict.
+            // If the dependency has a change that is not verified yet, this run verifies it first,
+            // and its dependents wait for that verdict.
             let is_open = observation.unproven.contains(&needed)
                 && observation.record.attempt(&needed).is_some_and(|attempt| !attempt.ended);
             if *condition == Condition::Healthy

@@ -1,4 +1,5 @@
-//! Signals containers that their mounted files changed. Stops nothing.
+//! Sends a signal to containers whose mounted files have changed, if `files_action` asks for that.
+//! For example, nginx reloads `nginx.conf` on `SIGHUP` and needs no new container. Stops nothing.
 
 use super::work::StackWork;
 use crate::decide::plan::{Action, FilesAction};

@@ -1,4 +1,9 @@
-//! The waves of one stack. Each begins when the one before it has its verdicts.
+//! Takes one stack through its waves, which are groups of compose services that change at the same
+//! time.
+//!
+//! If `web` depends on `db` and both change, `db` is the first wave and `web` the second. A wave
+//! begins when the one before it has its verdicts, and leaves out the compose services whose
+//! dependencies are not good. So the old `web` keeps running if the new `db` fails.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -29,7 +34,8 @@ pub(super) struct StackWaves {
 }
 
 impl StackWaves {
-    /// Plans the waves. If compose has no files to read, there are none and all actions fail.
+    /// Plans the waves. If the files for compose cannot be prepared, there are no waves and all
+    /// actions fail.
     pub fn new(work: &StackWork<'_>, verdicts: &mut Verdicts) -> StackWaves {
         let changing = acting_and_watched(work, verdicts);
         let to_create = work.to_create();
@@ -76,8 +82,9 @@ impl StackWaves {
     }
 }
 
-/// Marks the containers that an action replaces, so that their stop counts as renew's own. Returns
-/// false instead if a tool has stopped one since the observation: the change then waits.
+/// Marks the containers that an action replaces or restarts, so that their stop counts as renew's
+/// own. Returns false instead if another tool has stopped one of them since the plan was made, as
+/// for a backup. The change then waits.
 fn claim(work: &StackWork<'_>, action: &Action) -> bool {
     let Apply { clients, observation, .. } = work.apply;
     if !action.makes() && !action.restarts() {
@@ -106,7 +113,8 @@ fn await_project(work: &StackWork<'_>, wait: &mut LockWait) -> Resumable<()> {
     }
 }
 
-/// Selects those of `names` whose dependencies are good, and those that only have to be started.
+/// Selects the members of the next wave from `names`: the compose services whose dependencies are
+/// good, and those whose stopped containers only have to be started.
 fn ready<'w>(
     work: &StackWork<'w>,
     names: &'w BTreeSet<String>,
@@ -123,7 +131,9 @@ fn ready<'w>(
             matches!(work.apply.initial_state.ports_of(&work.key(name)).version, Version::Same)
         };
         let waits = earlier.any(|other| match verdicts.get(&work.key(other)) {
-            // Compose asks for no port, so healing must not leave more down than it would.
+            // Compose by hand does not wait for a dependency to listen on its port, and healing
+            // must not leave more down than compose would. So a missing container is created all
+            // the same if both compose services are on their current release.
             Some(Verdict::Bad(problem)) if problem.cause == Cause::NotListening => {
                 !(is_missing && is_release(name) && is_release(other))
             }

@@ -1,5 +1,6 @@
-//! Starts the containers of an action that compose does not start: stopped ones, and new ones that
-//! have to wait for a `pre_start` hook.
+//! Starts the containers of an action that `compose up` does not start. These are stopped
+//! containers, which `up` might recreate, and new containers that have to wait for a `pre_start`
+//! hook. A wave calls this module, and `launch` starts each single container.
 
 use super::batch::containers_of;
 use super::extra_networks;
@@ -22,7 +23,8 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Resumable<Launc
         true => Launch::Restart(work.stack.model().longest_stop(&[&action.compose_service])),
         false => Launch::Start,
     };
-    // A run may have been killed between the creation of a container and its start.
+    // A run may have been killed after it created a container, and before it joined that to the
+    // networks which its predecessor had got by hand.
     extra_networks::join(work, &[&action.compose_service])?;
     let ids = action.containers.iter().map(|id| ContainerId(id.clone()));
     all(ids.map(|id| work.launcher().advance(&id, launch)))
@@ -69,7 +71,7 @@ pub(super) fn held_up(
     Some(still_running(&hook.name))
 }
 
-/// Makes the launches up to the first that is not done.
+/// Carries out the `launches` in turn, and stops at the first that fails or has to wait.
 fn all(mut launches: impl Iterator<Item = Resumable<Launched>>) -> Resumable<Launched> {
     launches.find(|it| !matches!(it, Ok(Launched::Done))).unwrap_or(Ok(Launched::Done))
 }

@@ -1,4 +1,7 @@
-//! Takes containers off their data: stops them for a snapshot, and removes them for a restore.
+//! Takes containers off their data: stops them for a snapshot, so that nothing writes while the
+//! data is copied, and removes them for a restore, which exchanges the folders that they mount.
+//!
+//! An owner is a compose service that mounts the data writable.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,12 +18,13 @@ use crate::stacks::model::storage::data::is_anonymous;
 use crate::stacks::model::{STOP_GRACE, stop_grace};
 use crate::state::Record;
 
-/// The least time to stop for an owner of data that git has not changed. Nobody has chosen its grace
-/// period for such a stop.
+/// The least time that an owner gets to stop if its own version does not change. Nobody has chosen
+/// its `stop_grace_period` with such a stop in mind.
 const OWNER_GRACE: Duration = Duration::from_secs(60);
 
-/// Stops containers in their order, and notes that in the record: an exit with 0 would pass for the end
-/// of a one-shot. Returns a warning for each that had to be killed.
+/// Stops the `containers` in their order. Notes each stop in the record, because an exit with 0
+/// would otherwise pass for the end of a one-shot. Returns a warning for each container that had to
+/// be killed.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
@@ -56,8 +60,11 @@ pub fn stop(
     Ok(warnings)
 }
 
-/// Removes the containers that the restore of a record names, the newest first. One with anonymous
-/// volumes leaves a stand-in, from which compose takes them over.
+/// Removes the containers that the record lists for a restore, the newest first.
+///
+/// Compose passes anonymous volumes on only from an existing container. So a container that has
+/// some leaves a stand-in: an idle container with just those volumes, which compose takes for the
+/// old replica.
 ///
 /// # Errors
 /// When the engine refuses or does not answer.
@@ -81,7 +88,8 @@ pub fn remove(clients: &Clients<'_>, record: &Record) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The name of a half-made replacement, which the next `up` takes for the container itself.
+/// Names a stand-in like a half-made replacement of compose, so that the next `up` takes it for the
+/// container itself.
 fn stand_in_name(container: &Container) -> String {
     let name = real_name(&container.name).unwrap_or(&container.name).to_owned();
     temporary_name(&Container { name, ..container.clone() })

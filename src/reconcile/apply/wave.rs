@@ -1,4 +1,27 @@
-//! One wave: compose services of a stack that start together and are verified together.
+//! Starts and verifies one wave: the compose services of a stack that can change at the same time.
+//!
+//! renew calls compose with the names of single compose services, and compose then does not
+//! reliably keep to `depends_on`. So renew orders the change itself. If `web` and `worker` depend
+//! on `db`, the first wave is `db` and the second is `web` and `worker`. `stack_waves` forms the
+//! waves. This module takes one wave to a verdict for each member: good, still starting, undecided
+//! or bad.
+//!
+//! `StartedWave::start` first does what needs no compose, such as starting a stopped container or
+//! sending a signal. Compose comes second, because a start that fails for a lost network needs a
+//! new container too, and because all new containers share as few calls as possible. What compose
+//! has done is then read from the engine, since its exit code is not reliable.
+//!
+//! `StartedWave::verify` is called again and again, and returns `Halt::Wait` until all of this is
+//! over:
+//!
+//! - Containers with a `pre_start` hook start when their hooks have ended. Meanwhile the containers
+//!   that have started are watched.
+//! - With `update_order: "one_by_one"`, the replicas are replaced in turn. That comes after the
+//!   watch, so that a change which has failed already does not touch them.
+//! - With `update_order: "start_first"`, the old containers have run beside the new ones so far,
+//!   which is called an overlap. They are removed last, because a rollback can keep them.
+//!
+//! A failure of one compose service becomes its verdict, and does not end the run.
 
 use std::collections::BTreeMap;
 
@@ -24,25 +47,28 @@ use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
 use crate::stacks::model::network::addresses::fixes_an_address;
 use crate::wait::{Halt, Resumable};
 
-/// The compose services of one wave with their actions. One without an action is only verified.
+/// The compose services of one wave with their actions. A member without an action is only
+/// verified.
 pub(super) type Wave<'a> = BTreeMap<&'a str, Option<&'a Action>>;
 
 /// A wave whose actions have been carried out.
 pub(super) struct StartedWave {
     /// The compose services that have their verdict already.
     judged: BTreeMap<String, Verdict>,
-    /// Those whose containers wait for a `pre_start` hook.
+    /// The compose services whose containers wait for a `pre_start` hook.
     unstarted: BTreeMap<String, Unstarted>,
-    /// Those whose replicas are replaced in turn, once the others are verified.
+    /// The compose services whose replicas are replaced in turn, once the others are verified.
     one_by_one: BTreeMap<String, OneByOne>,
-    /// Those whose old containers run until the new ones have proved good.
+    /// The compose services whose old containers run until the new ones have proved good.
     overlaps: BTreeMap<String, Overlap>,
-    /// The watch of the others.
+    /// Inspects the started containers until their compose services have verdicts.
     watch: Watch,
+    /// Compose's error messages, which are added to the bad verdicts at the end.
     complaints: Complaints,
 }
 
-/// The containers that are yet to be started.
+/// Says which containers wait for their start: stopped ones, or those that compose has just
+/// created.
 #[derive(Clone, Copy)]
 enum Unstarted {
     Existing,
@@ -79,6 +105,10 @@ impl StartedWave {
         }
     }
 
+    /// Carries out the actions, and begins to watch the containers that have started.
+    ///
+    /// An action is left for a later run if it would disturb a running hook, or if a container that
+    /// had to make way for it still runs.
     fn carry_out(&mut self, work: &StackWork<'_>, wave: &Wave<'_>) -> Result<(), Problem> {
         let (engine, model) = (work.apply.clients.engine()?, work.stack.model());
         let acting =
@@ -122,8 +152,8 @@ impl StartedWave {
         Ok(())
     }
 
-    /// Does the part of an action that needs no `up`. If one has to follow, returns how it treats the
-    /// old containers.
+    /// Does the part of an action that needs no `compose up`. If an `up` has to follow, returns how
+    /// compose is to treat the existing containers.
     fn begin(
         &mut self,
         work: &StackWork<'_>,
@@ -145,7 +175,9 @@ impl StartedWave {
                     return Ok(None);
                 }
             },
+            // The compose service had left git and is back, and its stopped containers still fit.
             Step::Start if orphans::ready_to_start(work, action)? => Ok(Some(Existing::Keep)),
+            // A rollback during an overlap: the old containers still run, and get their names back.
             _ if outgoing::can_put_back(work, &action.key()) => {
                 outgoing::put_back(work.apply, action).map(|()| None)
             }
@@ -161,7 +193,8 @@ impl StartedWave {
         }
     }
 
-    /// Holds the failure of an action against its compose service, unless renew is asked to stop.
+    /// Turns the failure of an action into a bad verdict on its compose service. Only a request to
+    /// stop renew is passed on as an error.
     fn fail(
         &mut self,
         work: &StackWork<'_>,
@@ -187,7 +220,11 @@ impl StartedWave {
         self.overlaps.extend(Overlap::find(work, name, all).map(|it| (name.to_owned(), it)));
     }
 
-    /// Runs the hooks of all compose services side by side, and starts each when its own have ended.
+    /// Runs the `pre_start` hooks of all compose services side by side, and starts the containers
+    /// of each when its own hooks have ended.
+    ///
+    /// A container that shares a namespace or volumes with a parent in this wave starts after that
+    /// parent. If the parent is bad or undecided, the dependent gets the same verdict.
     fn start_after_hooks(&mut self, work: &StackWork<'_>) -> Resumable<()> {
         for (name, unstarted) in self.unstarted.clone() {
             let is_parent = |other: &String| work.depends(&name, other, Condition::Together);
@@ -227,6 +264,7 @@ impl StartedWave {
     /// When renew is asked to stop.
     pub fn verify(&mut self, work: &StackWork<'_>) -> Resumable<BTreeMap<String, Verdict>> {
         let clients = work.apply.clients;
+        // The watch is polled even while hooks run, so a wait for them takes effect only below.
         let started = self.start_after_hooks(work);
         let verified = restart::watching(clients, &mut self.watch, |watch| watch.verify(clients));
         let verified = started.and(verified).and_then(|()| self.replace_replicas(work));
@@ -242,13 +280,17 @@ impl StartedWave {
         Ok(verdicts)
     }
 
+    /// The verdicts so far. An entry in `judged` overrides that of the watch.
     fn verdicts(&self) -> BTreeMap<String, Verdict> {
         let watched = self.watch.verdicts().map(|(key, verdict)| (key.service, verdict));
         watched.chain(self.judged.clone()).into_map()
     }
 
-    /// Leaves the remaining replicas without a verdict once the change has failed: the rollback
-    /// would wait for them, and then replace them all again.
+    /// Replaces the replicas of the `one_by_one` compose services, one compose service after the
+    /// other.
+    ///
+    /// Once the change has failed, the remaining compose services are left without a verdict. The
+    /// rollback would otherwise wait for their replicas, and then replace them all again.
     fn replace_replicas(&mut self, work: &StackWork<'_>) -> Resumable<()> {
         while !self.has_failed(work)
             && let Some(mut next) = self.one_by_one.first_entry()
@@ -261,8 +303,8 @@ impl StartedWave {
         Ok(())
     }
 
-    /// Ends all overlaps side by side. Once the change has failed, the old containers stay for the
-    /// rollback.
+    /// Drains and removes the old containers of all overlaps, side by side. Once the change has
+    /// failed, the old containers stay for the rollback.
     fn end_overlaps(&mut self, work: &StackWork<'_>) -> Resumable<()> {
         let mut wakeups = Vec::new();
         for (name, verified) in self.verdicts() {
@@ -281,7 +323,8 @@ impl StartedWave {
         wakeups.into_iter().min().map_or(Ok(()), |wakeup| Err(Halt::Wait(wakeup)))
     }
 
-    /// Returns true if a verdict of this wave takes the whole change back.
+    /// Returns true if a verdict of this wave leads to a rollback of the change: a new version is
+    /// bad by its own fault, this apply is not itself a rollback, and `on_failure` is not `keep`.
     fn has_failed(&self, work: &StackWork<'_>) -> bool {
         self.verdicts().into_iter().any(|(name, verdict)| {
             let action = work.acting.get(name.as_str());
@@ -293,7 +336,7 @@ impl StartedWave {
     }
 }
 
-/// Holds the failure of a step against its compose service, and not against the run.
+/// Turns the failure of a step into a bad verdict on its compose service, so that the run goes on.
 fn failure_as_verdict(result: Resumable<Verdict>) -> Resumable<Verdict> {
     match result {
         Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
@@ -303,7 +346,7 @@ fn failure_as_verdict(result: Resumable<Verdict>) -> Resumable<Verdict> {
     }
 }
 
-/// Returns false for an action that only heals.
+/// Returns true if an action creates containers of another version, and false if it only heals.
 fn changes_version(work: &StackWork<'_>, action: &Action) -> bool {
     let is_recorded = work.apply.observation.record.service(&action.key()).is_some();
     let heals = action.reason.is_repair() || is_recorded && action.reason == Reason::Missing;

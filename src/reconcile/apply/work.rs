@@ -1,4 +1,6 @@
-//! The inputs of an apply, and the work that it has to do in one stack. Changes nothing.
+//! The inputs of an apply, which is the step of a run that changes containers. `Apply` has what
+//! holds for the whole service, and `StackWork` adds the actions and dependencies of one stack. The
+//! other modules of `apply` take these two as their context. Nothing here changes a container.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -48,9 +50,11 @@ pub struct Apply<'a> {
     pub sequence: Sequence,
     /// The condition of the working tree.
     pub tree: Tree,
-    /// The handovers within the plan.
+    /// The handovers within the plan, in which a compose service takes a port, a name, an address
+    /// or data from another.
     pub turns: &'a [Turn],
-    /// The orders of the changes that are meant to start first.
+    /// For each change with `update_order: "start_first"`, whether it starts first or has to stop
+    /// first after all.
     pub orders: &'a Overlaps,
     /// The networks that the replaced containers were joined to by hand.
     pub extra_networks: &'a [ExtraNetwork],
@@ -73,7 +77,7 @@ impl Apply<'_> {
 /// The condition of the working tree, which decides if compose may read its files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tree {
-    /// The files may have content that is in no signed commit.
+    /// Commits must be signed, and the files may have content that is in no signed commit.
     Barred,
     /// Some files that the stacks use may be from another commit.
     Mixed,
@@ -97,14 +101,14 @@ pub(super) struct StackWork<'a> {
     pub depends_on: Dependencies,
     /// The dependencies, plus the order that handovers require.
     pub in_turn: Dependencies,
-    /// The shared namespaces and volumes of all stacks.
+    /// The namespaces and volumes that containers share with a parent container, in all stacks.
     pub ties: &'a Ties,
     /// The actions of all stacks.
     pub actions: &'a [Action],
 }
 
 impl StackWork<'_> {
-    /// Starts and restarts its containers.
+    /// Returns the launcher that starts and restarts existing containers.
     pub fn launcher(&self) -> Launcher<'_> {
         let Apply { clients, service, stacks, observation, state, .. } = *self.apply;
         Launcher { clients, service, stacks, observation, state }
@@ -160,8 +164,9 @@ impl StackWork<'_> {
         with_parent.chain(with_others).any(|condition| *condition == Condition::Together)
     }
 
-    /// Returns true if `name` is tied to a service of another stack that failed, or whose planned
-    /// change has not happened.
+    /// Returns true if `name` is tied to a parent in another stack, as by
+    /// `network_mode: "container:NAME"`, and that parent has failed or has not had its planned
+    /// change yet.
     pub fn waits_for_another_stack(&self, name: &str, verdicts: &Verdicts) -> bool {
         for (_, parent) in self.ties.get(&self.key(name)).into_iter().flatten() {
             let is_unready = match verdicts.get(parent) {
@@ -185,7 +190,8 @@ pub(super) fn subject(
     action: Option<&Action>,
     containers: &[&Container],
 ) -> Option<Subject> {
-    // The engine does not forget the restarts of a container that is restarted by hand.
+    // Verification forgives the earlier restarts of the containers in `ran_before`. A container
+    // that renew restarts stays in that list, because the engine keeps its restart count.
     let plain_start = action.filter(|action| action.step == Step::Start && !action.restarts());
     let key = work.key(name);
     let observation = work.apply.observation;
@@ -200,7 +206,8 @@ pub(super) fn subject(
         Some(_) | None => Watched::ThisRun,
     };
     let timeout = work.apply.service.verify.timeout;
-    // A run that was killed may have ended an overlap just before.
+    // A killed run may have removed the old containers of a `start_first` change just before. An
+    // earlier health check may then have been answered by an old container.
     let may_have_overlapped = origin == Watched::EarlierRun
         && work.apply.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
     Some(Subject {

@@ -1,10 +1,16 @@
-//! Runs the `pre_start` hooks of a container. Compose creates the container of each hook, and renew
-//! starts and watches it: a compose that is ended would kill it, and the next one would repeat it.
+//! Runs the `pre_start` hooks of a container, such as a migration, so that none is cut off or run
+//! twice.
+//!
+//! Each hook runs in a container of its own. Compose creates that container, but renew starts and
+//! watches it. If compose ran the hook, ending compose would kill the hook, and the next compose
+//! would repeat it.
 //!
 //! Nothing is stored. The container of a hook is named after the start that it prepares, and stays
-//! until that start has a verdict. So the run after a kill finds its result.
+//! until that start has been verified or has failed. So the run after a kill of renew finds the
+//! result of the hook.
 //!
-//! If a compose cannot be brought to create such a container, it runs the hooks itself, as by hand.
+//! If a version of compose cannot be made to create such a container, it runs the hooks itself, as
+//! in an `up` by hand.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +34,8 @@ use crate::stacks::model::hooks;
 use crate::sys::sha256::sha256;
 use crate::wait::Resumable;
 
-/// The end of the name of a hook whose failure was reported. It stays for its output.
+/// The suffix for the name of a hook whose failure was reported. Its container stays for
+/// `docker logs`.
 const FAILED: &str = "-failed";
 
 impl Launcher<'_> {
@@ -78,8 +85,8 @@ impl Launcher<'_> {
         Ok(None)
     }
 
-    /// Finds a hook that runs or has a result. Removes one that never started, or that the end of
-    /// the engine cut off.
+    /// Finds a hook that runs or has a result. Removes a hook that never started, or that was cut
+    /// off when the engine went down, so that it runs again.
     fn find_hook(&self, name: &str) -> Result<Option<Inspected>, Problem> {
         let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
         let Some(hook) = engine.inspect(&ContainerId(name.to_owned()))? else { return Ok(None) };
@@ -92,7 +99,8 @@ impl Launcher<'_> {
         Ok(None)
     }
 
-    /// Finds a hook that has failed in a change whose run was killed before it stored that.
+    /// Finds a hook that has failed in a change whose run was killed before it could record the
+    /// failure.
     fn unrecorded_failure(
         &self,
         name: &str,
@@ -104,8 +112,8 @@ impl Launcher<'_> {
         Ok(failed.filter(|hook| hook.finished_at > Some(began)))
     }
 
-    /// Has compose create the container of a hook. Up to 5.5 it does so in `start`, and later only in `up`.
-    /// Both are tried, since a build of compose need not know its version.
+    /// Has compose create the container of a hook. Up to version 5.5 compose does so in `start`,
+    /// and later only in `up`. Both are tried, since a build of compose need not know its version.
     fn create_hook(
         &self,
         container: &Inspected,
@@ -154,8 +162,9 @@ impl Launcher<'_> {
     }
 }
 
-/// The name of the container of a hook. It is the same for a `container` that was created once more
-/// as the same version on the same data, and another one after each start.
+/// The name of the container of a hook. It stays the same if the `container` is created once more
+/// as the same version on the same data, so the hook is not repeated. It changes with each start of
+/// the `container`, so the next start runs the hook again.
 fn hook_name(container: &Inspected, version: &Version<'_>, index: usize) -> String {
     let Version { key, definition, files, .. } = version;
     let data = container.mounts.iter().filter(|mount| mount.writable);
@@ -164,8 +173,9 @@ fn hook_name(container: &Inspected, version: &Version<'_>, index: usize) -> Stri
     format!("{}-{}-pre_start-{index}-{:.8}", key.project, key.service, sha256(&start.to_string()))
 }
 
-/// Lists the hooks of a project whose work or result an `up` would remove, from compose 5.6 on. The ended
-/// ones that compose has named itself, `…-pre_start-0`, are not among them: it needs their names.
+/// Lists the hooks of a project that have to be hidden from `up`, which from compose 5.6 on would
+/// remove them with their work or result. Ended hooks that compose has named itself
+/// (`…-pre_start-0`) are not listed, because compose has to remove them to use their names again.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -181,7 +191,8 @@ pub fn kept_hooks(engine: &Engine, project: &str) -> Result<Vec<ContainerId>, En
     Ok(kept)
 }
 
-/// Holds the failure of a hook against the version of a new `container`, unless the host is at fault.
+/// Blames the failure of a hook on the new version if the `container` has never run, unless the
+/// host is at fault.
 fn against_change(container: &Inspected, mut problem: Problem) -> Problem {
     if container.started_at.is_none() && problem.cause == Cause::NotStarted {
         problem.cause = Cause::HookFailed;
@@ -189,8 +200,8 @@ fn against_change(container: &Inspected, mut problem: Problem) -> Problem {
     problem
 }
 
-/// Removes the ended hooks of the compose services that have their verdict. The next change repeats
-/// a removal that fails.
+/// Removes the ended hooks of the compose services that have their verdict, except for the latest
+/// failure of a compose service that is bad. If a removal fails, the next change tries again.
 pub fn clear_hooks(clients: &Clients<'_>, verdicts: &Verdicts) {
     for project in verdicts.keys().map(|key| &key.project).collect::<BTreeSet<_>>() {
         if let Err(problem) =
