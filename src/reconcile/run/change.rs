@@ -1,5 +1,27 @@
-//! The apply step of a run: stores the attempt, moves the tags, removes networks that are to be
-//! recreated, and carries out the actions.
+//! The apply step of a run: prepares a change so that it can be undone, and has `reconcile::apply`
+//! carry it out. The modules below this one hold the steps around it, such as the snapshot and the
+//! move of the files.
+//!
+//! renew can be killed at any moment, and a new version can fail. Suppose that `web:latest` has
+//! moved to a new image. Once compose has replaced the container, the engine no longer shows what
+//! ran before, or that the new container was never verified. So `Applying::advance` keeps to this
+//! order:
+//!
+//! - It notes what only the old containers can tell: whether they were healthy, and which networks
+//!   they were joined to by hand.
+//! - It stores the attempt, which is an entry in the record (the service's state file) that says
+//!   what is about to be created. The next run verifies an attempt that it finds. The current
+//!   release is archived, so that a rollback can return to it.
+//! - It moves the local tag `web:latest` to the new image. That happens only now, because a
+//!   `docker compose up -d` by hand starts whatever has the tag.
+//! - It saves the last output of failed containers that are about to go.
+//! - It removes the networks that have to be recreated, and starts the waves that replace the
+//!   containers. Meanwhile a second thread protects the old image from pruning.
+//! - It observes the containers again, for the verification that follows.
+//!
+//! If the attempt cannot be stored, a tag cannot move or a network cannot be removed, no container
+//! is created, but stopped ones are still started. The waves return `Halt::Wait` while containers
+//! come up. The next call then skips the preparations and continues the waves.
 
 pub mod archive;
 pub mod early;
@@ -40,8 +62,9 @@ use crate::state::Record;
 use crate::wait::Resumable;
 use todo::Todo;
 
-/// Notes how the service's URL and the engine are before a change, so that a later failure can be
-/// judged. Returns no watch if there is nothing to apply or verify.
+/// Notes before a change whether `health.local_url` answers, and begins to watch the engine. A URL
+/// that was silent already, or an outage of the engine, then does not count against the change.
+/// Returns no watch if there is nothing to apply or verify.
 pub fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -49,6 +72,8 @@ pub fn prepare(
     applied: &Applied,
 ) -> Result<Option<OutageWatch>, Problem> {
     let has_restored = !plan.observation.record.data.removed.is_empty();
+    // After a restore or a failed change, the URL has to answer again if it ever has. If a snapshot
+    // has stopped containers, that step has asked the URL beforehand.
     if has_restored || todo.actions.iter().any(|action| plan.undoes(action)) {
         plan.gate(scope).expect_answer();
     } else if applied.stopped.is_empty()
@@ -70,14 +95,15 @@ pub struct Applying {
     part: Part,
 }
 
-/// The part of a run's work that some actions are.
+/// The purpose of an `Applying`. A run may have several, one after the other.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Part {
     /// The starts that need not wait for the pulls.
     EarlyStarts,
     /// The change itself.
     Change,
-    /// Starts of containers that a snapshot has stopped. Another part verifies what earlier runs left.
+    /// Starts of containers that a snapshot has stopped. Unverified changes of earlier runs are
+    /// left to another part.
     Restart,
 }
 
@@ -87,12 +113,13 @@ impl Applying {
         Applying { todo, remaining: None, part }
     }
 
-    /// Takes some starts of containers that a snapshot has stopped.
+    /// Takes actions that start containers which a snapshot has stopped.
     pub fn restart(actions: Vec<Action>) -> Applying {
         Applying::new(Part::Restart, Todo { actions, ..Todo::default() })
     }
 
-    /// Keeps only the actions that `remain` possible if a preparation has failed.
+    /// If `prepared` is an error, keeps only the actions that `remain` possible, and enters the
+    /// error into the plan as the reason for dropping the others. Does nothing otherwise.
     fn give_up(
         &mut self,
         plan: &mut Plan,
@@ -130,7 +157,8 @@ impl Applying {
             {
                 applied.initial_state = plan.initial_state(scope, record, actions)?;
             }
-            // A start ends in a new container if a network of the old one is gone.
+            // A container that is only to be started is at risk too: it is replaced if one of its
+            // networks is gone.
             let at_risk =
                 actions.iter().filter(|it| it.makes() || it.starts_again()).map(Action::key);
             self.todo.extra_networks.clone_from(&record.pending.networks);
@@ -142,8 +170,10 @@ impl Applying {
             if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
                 return Ok(());
             }
-            // The files that moved may have brought secrets.
+            // The files that have moved into the working tree may contain new secrets, which must
+            // be hidden in all output.
             plan.target.effective_stacks().keep_secret(scope.top(), scope.top());
+            // From here on, a request to stop renew does not cancel the change.
             if !scope.cx.clients.stop.may_change() {
                 return Err(Problem::interrupted().into());
             }
@@ -193,6 +223,8 @@ impl Applying {
         let Applied { verdicts, initial_state, .. } = applied;
         let Todo { actions, unmoved, .. } = &self.todo;
         let mut apply = applier(scope, plan, &self.todo, initial_state);
+        // The working tree matches the plan if all files have moved and no compose service is
+        // planned from its release instead of git.
         if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
             apply.tree = Tree::Follows;
         }
@@ -204,8 +236,9 @@ impl Applying {
     }
 }
 
-/// Retains the `outgoing` images while `work` starts compose: until that removes a container, the
-/// container protects its image.
+/// Runs `work`, while a second thread protects the `outgoing` images from pruning for the sake of a
+/// rollback. `work` need not wait for that, because an old container protects its image until
+/// compose removes it. An image that could not be protected is taken off the record's list.
 fn while_retaining<T>(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
@@ -228,8 +261,9 @@ fn while_retaining<T>(
     })
 }
 
-/// Stores the changes under the lease, the attempt and the release to go back to. Returns the
-/// images to retain, and whether all three are stored.
+/// Stores what the next run has to know if this one is killed: the changes that are made under the
+/// lease (a slot that hosts take in turn), the record with its attempts, and the release to go back
+/// to. Returns the images to protect from pruning, and whether all three are stored.
 fn store_attempt(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -249,13 +283,16 @@ fn store_attempt(
         initial_state,
     );
     succession::begin(&mut begun, &plan.successors);
+    // A consent to changed mounts (`renew accept`) is marked as used when git's version is created.
+    // It ends when the old version is created again.
     for key in todo.actions.iter().filter(|action| action.makes()).map(Action::key) {
         match target.follows_git(&key) {
             true => accepted::use_mounts(&mut begun, &key),
             false => accepted::end_used_mounts(&mut begun, &key),
         }
     }
-    // Nobody has agreed to give up what the old version writes after a rollback.
+    // The consent to replace a file ends once the file has been replaced. Nobody has agreed to give
+    // up what the old version writes there after a rollback.
     begun.accepted.retain(|accepted| !scope.cx.worktree.diff().has_used(accepted));
     begun.pending.networks.clone_from(&todo.extra_networks);
     begun.local_url_answered = plan.gate(scope).answered();
@@ -263,6 +300,7 @@ fn store_attempt(
     let mut changes: Vec<_> =
         todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
     let replaces_release = !changes.is_empty();
+    // A rollback does not protect the images that it replaces, and notes no moves of data for them.
     changes.retain(|_| !scope.is_rollback());
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
     begun.images.retained.extend(outgoing.clone());
@@ -281,8 +319,8 @@ fn store_attempt(
     )
 }
 
-/// Removes the networks that are to be recreated, and records their new definitions at once: they will
-/// have those whatever becomes of the containers.
+/// Removes the networks that are to be recreated, and records their new definitions at once. The
+/// networks will have these definitions whether the new containers succeed or not.
 fn remove_networks(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -309,7 +347,9 @@ fn remove_networks(
     Ok(())
 }
 
-/// Enters what has become of a changed network of a stack. The consent to a change outlasts its rollback.
+/// Enters into the record what has become of a changed network: it was left as it is, or it gets
+/// the definition in `stack`. If that is a rollback, the opposite change is entered as accepted, so
+/// that it needs no second `renew accept`.
 fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetwork) {
     if let Renewal::Impossible(staying, _) = &network.renewal {
         record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
@@ -328,6 +368,7 @@ fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetw
     record.pending.left_networks.remove(&stack.real_names[key]);
 }
 
+/// Collects the inputs of `reconcile::apply` from the run and its plan.
 fn applier<'a>(
     scope: RunScope<'a>,
     plan: &'a Plan,

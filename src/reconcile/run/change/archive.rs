@@ -1,4 +1,5 @@
-//! Keeps the release that a change replaces, so that it can come back.
+//! Archives the current release (the verified version of a service) right before a change replaces
+//! it, so that a rollback can return to it. Also says how many earlier releases are kept.
 
 use crate::problem::Problem;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
@@ -23,8 +24,9 @@ fn active_probation<'a>(scope: RunScope<'_>, record: &'a Record) -> Option<&'a P
     record.probation.as_ref().filter(|probation| scope.now() < probation.until)
 }
 
-/// The number of earlier releases that stay after a run. It is one more while the release of the `old`
-/// record is on probation: if that fails, the one before it is the last good one.
+/// The number of earlier releases that stay after a run. It is one more while the release of the
+/// `old` record is on probation (still being checked by later runs), because the release before it
+/// is the last good one if that check fails.
 pub fn n_kept(scope: RunScope<'_>, old: &Record) -> usize {
     n_archived(scope) + usize::from(active_probation(scope, old).is_some())
 }

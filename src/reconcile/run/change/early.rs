@@ -1,4 +1,9 @@
-//! The starts that come before the pulls, so that a slow registry keeps nothing down.
+//! Selects the containers that a run starts before it pulls images, so that a slow registry keeps
+//! nothing down.
+//!
+//! If `db` has stopped and `web` needs a large new image, `db` starts at once. These starts come
+//! before most checks of the run, so whatever could involve other containers, a snapshot or other
+//! hosts is left for the ordinary apply.
 
 use super::todo::Todo;
 use super::{Applying, Part, restarts};
@@ -30,7 +35,8 @@ pub fn starts(
     let mut early = before_pull(&plan.actions, &depends_on, &unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
     if early.iter().any(Action::makes) {
-        // If a pull fails, what has a tie to it is healed from the release instead.
+        // A compose service may have to change together with one whose image is still to be pulled.
+        // If that pull fails, it is healed from the release, so it is not created from git yet.
         for (waiter, _) in plan.target.tied_to_pulls(scope, record, &plan.observation, |_| true)? {
             if let Waiter::ComposeService(key) | Waiter::ImageOf(key) = waiter
                 && plan.target.follows_git(&key)

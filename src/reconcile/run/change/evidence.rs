@@ -1,5 +1,6 @@
-//! Collects the last output of failed containers before they are replaced and their logs are gone.
-//! Changes nothing.
+//! Collects the last output of failed containers for the history of the service, so that
+//! `renew why` can show it. A rollback or a repair replaces such a container, and its log goes with
+//! it. Changes nothing.
 
 use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
 use crate::docker::engine::{Container, LogTail, State, has_begun, log_tail};
@@ -86,7 +87,8 @@ fn collect(
     }
 }
 
-/// The `pre_start` hook that has kept a container from starting. Only a failed one outlasts an apply.
+/// The `pre_start` hook that has kept a container from starting, whose output explains more than
+/// that of the container. An apply removes the hooks that have succeeded.
 fn failed_hook(scope: RunScope<'_>, container: &Container) -> Option<Container> {
     if !matches!(container.state, State::Created | State::Exited) {
         return None;
@@ -105,7 +107,8 @@ fn has_failed(container: &Container, fact: Option<ContainerState>) -> bool {
         State::Restarting => true,
         // The status text is only a hint, but it is reason enough to read the log.
         State::Running => StatusText::Unhealthy.is_in(&container.status),
-        // 143 stands for TERM: a stop, also where the engine's events were not asked.
+        // Exit code 143 means SIGTERM. It counts as a stop even if renew has not looked for that
+        // stop in the engine's events.
         _ => matches!(fact, Some(ContainerState::Exited(code)) if ![0, 143].contains(&code)),
     }
 }

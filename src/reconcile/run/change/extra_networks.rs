@@ -1,8 +1,10 @@
-//! Keeps the networks that were joined by hand in the record while their containers are replaced.
+//! Remembers the networks that a container has got by `docker network connect` while that container
+//! is replaced, so that its successor can join them.
 //!
-//! The container is the only witness of such a network, and compose removes it before renew can join its
-//! successor. So the networks are stored with the attempt, and forgotten once the successor has run. From then
-//! on that is the witness, and a network that somebody disconnects stays away.
+//! Only the container itself shows such an extra network, and compose removes it before renew can
+//! join the successor. So the networks are stored in the record (the service's state file) before
+//! the change, and forgotten once the successor has run. From then on the successor shows them, and
+//! a network that somebody disconnects stays away.
 
 use crate::decide::plan::{Action, ServiceKey};
 use crate::docker::engine::{Container, State};
@@ -16,7 +18,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 use crate::state::record::extra_network::{ExtraNetwork, Heir};
 
-/// Enters the extra networks of compose services whose containers may be about to go.
+/// Adds to `known` the extra networks of the compose services in `keys`, whose containers may be
+/// about to go.
 pub fn remember(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -32,6 +35,8 @@ pub fn remember(
                 known.push(extra);
             }
         }
+        // A network that was kept only for a rollback is due again if this is that rollback, and
+        // the old definition neither declares nor excludes it.
         let goes_back = plan.target.restores(&key);
         for extra in known.iter_mut().filter(|it| it.key == key) {
             if goes_back && Fate::by_git(extra, plan.target.effective_stacks()).is_none() {
@@ -65,8 +70,9 @@ pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Vec<
     Ok(notes)
 }
 
-/// Takes the networks out of the `new` record whose successors have run, and announces what those have lost.
-/// If the engine does not answer, the next run does so.
+/// Takes a network out of the `new` record once the successor of its container has run, and
+/// announces a network or address that the successor has lost. If the engine does not answer, the
+/// next run does so.
 pub fn settle(scope: RunScope<'_>, plan: &Plan, new: &mut Record, report: &mut ServiceReport) {
     if let Err(problem) = try_settle(scope, plan, new, report) {
         log::debug!("{problem}");
@@ -93,6 +99,7 @@ fn try_settle(
         if successor.id.0 == extra.container {
             continue;
         }
+        // Git has declared the network or set `network_mode`, so only a rollback needs the entry.
         if Fate::by_git(extra, stacks).is_some() {
             kept.push(ExtraNetwork { heir: Heir::Rollback, ..extra.clone() });
         }
@@ -110,7 +117,7 @@ fn try_settle(
     Ok(())
 }
 
-/// Compares a successor with what it was to get.
+/// Returns a warning if a successor lacks the extra network or its fixed address.
 fn lost_by(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -1,5 +1,11 @@
-//! The step of a run that moves the files of a service: forward to the target, and back for compose
-//! services that are rolled back.
+//! The step of a run that updates the files of a service in the working tree, right before its
+//! containers change.
+//!
+//! Containers mount these files, so each has to match the version that runs. If a commit changes
+//! `nginx.conf`, the file moves forward to the target (the commit to deploy) together with the
+//! change of `web`, and stays while that change waits. If `web` is rolled back, the file moves back
+//! to the commit of its release. The same goes for the compose files, since `docker compose up -d`
+//! by hand reads them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +26,8 @@ use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::Record;
 use crate::state::record::pending::StackFiles;
 
-/// Moves the files of a service, forward only if no veto keeps them. Returns those that are not as the
-/// target has them then. After a failure the run only starts containers.
+/// Moves the files of a service. They move forward only as far as no check has vetoed that. Returns
+/// the files that still differ from the target. If a move fails, the run only starts containers.
 pub fn move_for(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -29,7 +35,8 @@ pub fn move_for(
 ) -> Result<Unmoved, Problem> {
     let hotfixed = losing_hotfix(plan);
     let Plan { target, observation, vetoes, moving, stack_files, .. } = plan;
-    // A takeover is stored while the files that its containers were made from are still there.
+    // The record of containers that renew takes over is stored first, while the files that they
+    // were made from are still there.
     if record.memory().is_takeover()
         && let Err(problem) = record.store()
     {
@@ -58,7 +65,9 @@ pub fn move_for(
     target.unmoved(scope)
 }
 
-/// Moves files to the target. A service that has kept its own back has to hear of those that it shares.
+/// Moves files to the target. Another service gets one more run if it uses a moved file and has
+/// kept that file back or has a change waiting, so that it can warn of what compose by hand would
+/// start.
 fn move_forward(
     scope: RunScope<'_>,
     target: &Target,
@@ -78,7 +87,8 @@ fn move_forward(
     Ok(())
 }
 
-/// The compose services whose containers were made by hand, and now get git's definition again.
+/// The compose services that lose a hotfix: somebody has recreated their containers by hand, and
+/// this run gives them git's definition again.
 fn losing_hotfix(plan: &Plan) -> Keys {
     let replacing =
         plan.actions.iter().filter(|it| it.makes() && it.gist == Gist::RecreatedOutside);
@@ -138,8 +148,9 @@ fn move_back(
     Ok(())
 }
 
-/// Restores the files that define a stack if they are at the target too early: after a failed change, a
-/// kill, or `git pull` by hand. An edit goes too if it may be the hotfix that one of the `hotfixed` loses.
+/// Restores the files that define a stack if they are at the target too early: after a failed
+/// change, a kill, or `git pull` by hand. A local edit of these files is undone too if the stack
+/// has one of the `hotfixed` compose services, because the edit may be that hotfix.
 fn move_stacks_back(
     scope: RunScope<'_>,
     target: &Target,
@@ -149,7 +160,8 @@ fn move_stacks_back(
 ) -> Result<(), Problem> {
     for StackFiles { commit, paths, declares, .. } in kept.staying() {
         let unmoved = target.unmoved(scope)?;
-        // Files that are older than the release would be no better.
+        // The kept files must declare the images of the release. Files that are older than the
+        // release would be no better than the target's.
         let declares_release = declares.iter().flatten().all(|declared| {
             let is_known = record
                 .pending
@@ -167,7 +179,8 @@ fn move_stacks_back(
     Ok(())
 }
 
-/// Gives the torn files that have not moved, since their change waits, the content of the release.
+/// Repairs the files that a power cut has torn (left empty or incomplete) and that have not moved
+/// because their change waits. They get the content of the release.
 fn repair_waiting(
     scope: RunScope<'_>,
     target: &Target,

@@ -1,5 +1,15 @@
-//! Carries the order of `renew rollback` through a run: tries the earlier release on the record, makes
-//! that stand once the way back has passed its checks, and undoes it if that release fails.
+//! Carries an order through a run. An order is what `renew rollback` leaves in the record (the
+//! service's state file): the wish to return to an earlier release, perhaps with its data.
+//!
+//! Nothing may stop before it is known that the earlier release can be created. So an order has
+//! stages:
+//!
+//! - `rehearse` puts the earlier release into the record, in memory only. The run plans and checks
+//!   with that record as usual.
+//! - `begin` stores the record once the checks have passed. The containers change after that.
+//! - `settle` ends the order when it has been carried out.
+//! - `undo` returns to the version from before the command if the earlier release fails, and
+//!   `report` tells the user.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +32,8 @@ use crate::state::{
     RollbackOrder, ServiceRecord, Standing, keep_networks, releases,
 };
 
-/// Gives a record with an open order the ordered release, in memory only.
+/// Replaces the current release in the record by the ordered one, in memory only. Does nothing
+/// without an open order.
 ///
 /// # Errors
 /// Fails if the history cannot be read.
@@ -62,7 +73,8 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     Ok(())
 }
 
-/// Makes a rehearsed order stand, and retains the images that it leaves.
+/// Stores the record `begun`, in which a rehearsed order becomes a begun one. Protects the images
+/// that the order replaces from pruning.
 ///
 /// # Errors
 /// Fails if the record cannot be stored. Nothing has changed then.
@@ -90,8 +102,9 @@ pub fn begin(
     Ok(())
 }
 
-/// Returns the record to the time before its order, whose release has met a `failure`. An ordinary run
-/// then brings that version back, with the data that it had. Returns false if there is nothing to undo.
+/// Returns the record to the time before its order, because the ordered release has met a
+/// `failure`. An ordinary run then brings back the version from before the command, with the data
+/// that it had. Returns false if there is nothing to undo.
 pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Problem) -> bool {
     let Some(RollbackOrder { stage: OrderStage::Begun(before), copies, .. }) = &record.order else {
         return false;
@@ -103,13 +116,15 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
     let mut undone =
         record.before_order(OrderStage::Undoing { failure: failure.message.clone(), services });
     let replaced = record.data.copies.iter().filter(|copy| copies.contains_key(&copy.path));
-    // After a kill, people may have written to the restored data for long.
+    // The data goes back only if the restore is recent. After a kill of renew, people may have
+    // written to the restored data for a long time.
     let is_recent =
         |copy: &&DataCopy| copy.set_aside_at().is_some_and(|at| scope.now() - at < UNATTENDED_MAX);
     undone.data.due = replaced.filter(is_recent).filter_map(DataCopy::choice).into_map();
     undone.probation = None;
-    // A change that `on_failure: "keep"` had left running comes back too. The containers of the ordered
-    // release must not pass for its own.
+    // A change that `on_failure: "keep"` had left running comes back too. The containers of the
+    // ordered release are listed as older than its attempt, so that they do not pass for containers
+    // of that change.
     for (project, attempts) in &mut undone.attempts {
         for (name, attempt) in attempts {
             attempt.before.extend(plan.observation.ids_of(&ServiceKey::new(project, name)));
@@ -119,7 +134,8 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
     true
 }
 
-/// Ends an order that has been carried out, and the quarantine of each version that it has verified.
+/// Ends an order that has been carried out. A version that has just proved good in it leaves the
+/// quarantine (the list of failed versions that are not tried again).
 pub fn settle(applied: &Applied, new: &mut Record) {
     if new.order.take_if(|it| it.stage != OrderStage::Open && applied.open.is_empty()).is_none() {
         return;
@@ -139,7 +155,8 @@ pub fn settle(applied: &Applied, new: &mut Record) {
     new.quarantine.retain(|_, services| !services.is_empty());
 }
 
-/// Makes the failure of an order that was undone the result of the run, and names the way out.
+/// If an order was undone, makes its failure the result of the run, and says what the user can do
+/// next.
 pub fn report(
     scope: RunScope<'_>,
     record: &Record,
@@ -159,7 +176,8 @@ pub fn report(
     let name = scope.name();
     let ordered = releases::load(&scope.cx.state, name).into_iter().find(|it| it.id == *release);
     let has_snapshot = ordered.is_some_and(|it| !record.data.going_back(record, &it).is_empty());
-    // The folder of a copy has another inode for as long as it holds the data that was replaced.
+    // A restore exchanges two folders. So the path of a snapshot has another inode than the order
+    // noted for as long as it holds the data that was replaced.
     let replaced = record.data.copies.iter().find(|copy| {
         copy.choice().is_some_and(|(path, inode)| copies.get(&path).is_some_and(|it| *it != inode))
     });
@@ -231,6 +249,8 @@ fn quarantine_kept_failures(record: &mut Record, history: &History) {
     }
 }
 
+/// The quarantine entry for the `goal` of an attempt, if that differs from the release and has
+/// failed by its own fault.
 fn kept_failure(
     record: &Record,
     history: &History,

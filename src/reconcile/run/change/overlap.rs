@@ -1,4 +1,6 @@
-//! Chooses and reports the order of the changes that are meant to start first. Changes nothing.
+//! Decides for each change with `update_order: "start_first"` whether its new containers can really
+//! start beside the old ones, and says so in the report. A fixed address, for example, makes the
+//! old container stop first after all. Both the apply and `renew plan` ask this. Changes nothing.
 
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
@@ -10,7 +12,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::overlap::restarted_with;
 use crate::stacks::stack::declared;
 
-/// Decides the orders of `actions`, and enters them into the report.
+/// Decides which of the `actions` start first and which stop first, and enters that into the
+/// report.
 pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -52,7 +55,7 @@ pub fn choose(
     Ok(orders)
 }
 
-/// Notes on the compose services that declare an order, which only a swarm obeys.
+/// Notes on the compose services that set `deploy.update_config.order`, which only a swarm obeys.
 pub fn ignored_orders(plan: &Plan) -> impl Iterator<Item = String> {
     let services = plan.target.stacks.list.iter().flat_map(|stack| stack.model().services());
     services.filter_map(|(name, declared)| {

@@ -1,5 +1,10 @@
-//! Gets the containers working again that a snapshot or a restore has stopped, and those that the stop
-//! has taken along.
+//! Gets the containers working again that were stopped for a snapshot or a restore of data, and
+//! those that exited because of that stop.
+//!
+//! An owner mounts the data writable, like `db`, and a client uses an owner, like `web`. Both stop
+//! while the data is copied. Whatever need not wait for the change starts again first, to keep the
+//! outage short. A held client, such as a backup job that nothing needs, stays down until the
+//! change is judged, because a restore would lose what it writes.
 
 use std::collections::VecDeque;
 
@@ -26,8 +31,9 @@ use crate::stacks::model::STOP_GRACE;
 use crate::state::{CopyStage, Record};
 use crate::wait::Resumable;
 
-/// Splits `todo` into phases. What has stopped for the copy and needs nothing that changes comes first,
-/// owners before clients. The held clients are left out.
+/// Splits `todo` into phases. First come the starts of containers that have stopped for the
+/// snapshot and need nothing that changes, owners before clients. The change itself is the last
+/// phase. The held clients are left out.
 pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
@@ -71,8 +77,8 @@ pub fn is_held(record: &Record, action: &Action) -> bool {
         && record.data.at(CopyStage::Fresh).next().is_some()
 }
 
-/// Plans the starts that are owed once the change is judged: of the held clients, of those that did not
-/// come up at their first try, and of those that exited with their database.
+/// Plans the starts that remain once the change is judged: of the held clients, of containers that
+/// did not come up at their first try, and of containers that exited when their database stopped.
 pub fn owed(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -124,8 +130,9 @@ pub fn start_unreached(
     }
 }
 
-/// Starts what a run that ends early has stopped, unless data is about to go back. The old containers
-/// of a change that has begun stay down: it may have migrated their data.
+/// Starts the containers that a run has stopped, if that run ends early with an error. Does nothing
+/// while a restore is due or under way. The old containers of a change that has begun stay down,
+/// because the new version may have migrated their data.
 pub fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
     if record.data.due.is_empty() && record.data.removed.is_empty() {
         let mut keys = record.data.stopped.clone();
@@ -199,7 +206,8 @@ fn try_follow_addresses(
             pairs.into_iter().filter(|(old, new)| !old.addresses().eq(new.addresses()))
         {
             let started = engine.inspect(&moved.id)?.and_then(|seen| seen.started_at);
-            // `dependent` allows for a time in whole seconds.
+            // `restart::dependent` adds a second because it expects a time in whole seconds. This
+            // time is exact, so that second is taken off.
             let since = started.map(|at| at - TimeDelta::seconds(1));
             if restart::dependent(&launcher(scope, plan), proxy, since, STOP_GRACE)? {
                 let (name, other) = (&proxy.compose_service, &moved.compose_service);
@@ -209,6 +217,8 @@ fn try_follow_addresses(
         }
         followed.extend(upstreams);
     }
+    // The proxies know the present addresses of these upstreams, so the next call compares with
+    // those.
     for old in known.iter_mut().filter(|old| followed.contains(&old.key())) {
         *old = now(old).unwrap_or(old).clone();
     }

@@ -1,4 +1,11 @@
-//! The step of a run that goes back: makes an order stand, and restores the data that is due.
+//! The step of a run that commits to going back, after the checks have shown that the old release
+//! can be created.
+//!
+//! An order is a pending `renew rollback` or `renew restore`, which so far has changed the record
+//! (the service's state file) only in memory; see `ordered`. This step stores it as begun. If a
+//! snapshot is to be restored, for an order or after a failed change, it also stops the owners of
+//! the data (the compose services that mount it writable) and their clients, and exchanges the data
+//! with the snapshot. The record is stored first, so the run after a kill finishes the exchange.
 
 use std::path::Path;
 
@@ -22,7 +29,7 @@ use crate::stacks::source::target::position;
 use crate::state::repository::commits;
 use crate::state::{CopyStage, OrderStage, Record};
 
-/// Makes an order stand that restores no data.
+/// Stores a pending order as begun, if it restores no data.
 pub fn without_data(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -36,8 +43,9 @@ pub fn without_data(
     ordered::begin(scope, plan, record, Record::clone(record))
 }
 
-/// Names the volumes and folders that a rollback leaves, since only the version that goes mounts them.
-/// The next version would take up a half finished import there.
+/// Adds a note for each volume and folder that only the version being rolled back mounts. The
+/// rollback leaves that data as it is, so the next version would find, say, a half finished import
+/// there.
 pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &mut Vec<String>) {
     if !scope.is_rollback() && !record.awaits_way_back() {
         return;
@@ -57,7 +65,7 @@ pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &
     new.retain(|data, keys| {
         candidates::unfit(data, keys).is_none() && !old.iter().any(|it| it.contains(data))
     });
-    // No rollback fails for the sake of a note.
+    // An error is ignored here, because a note must not fail a rollback.
     for data in candidates::only_data(scope.cx, new.clone()).unwrap_or(new).keys() {
         let note = format!(
             "{data} is not taken back: the next version that mounts it finds what is there"
@@ -68,7 +76,8 @@ pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &
     }
 }
 
-/// Leaves an order open, or gives up the restore of a rollback that renew has begun by itself.
+/// Handles a way back that has failed its checks. An order stays open for a later run, and an
+/// automatic rollback goes on without restoring data.
 pub fn call_off(record: &mut Record) {
     match record.is_rehearsal() {
         true => *record = record.before_order(OrderStage::Open),
@@ -110,19 +119,21 @@ pub fn with_data(
     Ok(())
 }
 
-/// Begins the change, unless renew is asked to stop. Returns notes on mounts that leave data behind.
+/// Marks the point from which a request to stop renew does not cancel the change, and fails if
+/// there is such a request already. Returns notes on mounts that leave data behind.
 fn set_out(scope: RunScope<'_>, record: &Record) -> Result<Vec<String>, Problem> {
     let notes = moves::left_behind(&record.before_order(OrderStage::Open), record);
     if scope.cx.clients.stop.may_change() { Ok(notes) } else { Err(Problem::interrupted()) }
 }
 
-/// Marks the copies that are due as being restored.
+/// Marks the snapshots that are due as being restored.
 fn enter_copies(Clearing { ties, .. }: &Clearing, members: &Members<'_>, record: &mut Record) {
     let before = record.before_order(OrderStage::Open);
     let chosen = std::mem::take(&mut record.data.due);
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
     for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
-        // After the exchange this folder holds the present data, which the present images wrote.
+        // After the exchange, the folder of the snapshot holds the present data, which the present
+        // images wrote.
         let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
         copy.writers = members.writers(&users, &before);
         copy.inode = chosen.get(&copy.path).copied();

@@ -1,5 +1,11 @@
-//! The snapshot step of a run: before an image changes, stops the owners of the listed data and their
-//! clients, and copies it.
+//! The snapshot step of a run: copies the data that `snapshot` lists before an image changes. A new
+//! `db` may migrate its data so that the old version cannot read it, and a rollback then needs the
+//! data as it was.
+//!
+//! The owners of the data (the compose services that mount it writable) and their clients are
+//! stopped first, so that nothing writes meanwhile. The record (the service's state file) lists
+//! them before they stop, so the run after a kill starts them again. Normally they start in the
+//! apply step, as `restarts` describes.
 
 use chrono::{DateTime, Utc};
 
@@ -34,7 +40,7 @@ use crate::wait::{Halt, Resumable};
 pub struct Snapshotting {
     /// The compose services whose change needs the snapshot.
     changes: Keys,
-    /// The copies, with the time at which all writers had stopped.
+    /// The snapshot that is being taken, with the time at which all writers had stopped.
     copying: Option<(SnapshotPlan, Copying, DateTime<Utc>)>,
 }
 
@@ -63,6 +69,7 @@ impl Snapshotting {
             delete_unused(&mut record.data);
             return Err(problem.into());
         }
+        // A first start on existing data goes ahead without its snapshot.
         if plan.snapshot.is_first_start {
             report.warn(without_snapshot(problem));
             return Ok(());
@@ -73,6 +80,9 @@ impl Snapshotting {
         Ok(())
     }
 
+    /// Stops the containers at the first call, and then waits until the data is copied. The
+    /// finished snapshot is recorded as `Fresh`, which means that a failure of this change may
+    /// restore it.
     fn take(
         &mut self,
         scope: RunScope<'_>,
@@ -112,6 +122,8 @@ impl Snapshotting {
         }
         record.replace(taken)?;
         snapshot.enter(plan);
+        // From here on renew notes who talks to these containers. The data does not go back if they
+        // may have served users.
         if let Some(traffic) = scope.traffic.filter(|_| !plan.snapshot.is_first_start) {
             let mut traffic = traffic.borrow_mut();
             *traffic = Traffic::of(snapshot.circle.members.clone(), *since);
@@ -121,7 +133,8 @@ impl Snapshotting {
     }
 }
 
-/// Stores what is about to happen, and makes room for the copies.
+/// Makes room for the snapshot, and stores its folders and the compose services that are about to
+/// stop.
 fn prepare(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -145,7 +158,8 @@ fn prepare(
     Copying::prepare(copies, &scope.cx.state.running(scope.name()))
 }
 
-/// The record's entries for the copies, each with the images that wrote its data.
+/// The record's entries for the snapshot, one for each copied folder, with the images that wrote
+/// its data.
 fn entries(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -178,7 +192,8 @@ fn entries(
     Ok(copies)
 }
 
-/// Stops the clients and owners. The change is judged by how things were before that.
+/// Stops the clients and owners. First notes how healthy they are and whether `health.local_url`
+/// answers, because the change is judged against the time before this stop.
 fn stop(
     scope: RunScope<'_>,
     plan: &Plan,

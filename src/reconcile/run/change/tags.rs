@@ -1,4 +1,8 @@
-//! Moves the local tags of a service, right before containers are made from them.
+//! Moves the local image tags of a service, right before containers are made from them.
+//!
+//! `docker compose up -d` by hand starts whatever image has the tag. So a new image of `db:latest`
+//! waits under a private name after its pull or build, and gets the tag only here. A rollback gives
+//! the tag back to the old image.
 
 use crate::decide::plan::Action;
 use crate::docker::reference::listed;
@@ -9,7 +13,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
-/// Puts each tag on the image that is in effect once the `actions` are taken.
+/// Puts each tag on the image that is to run once the `actions` are taken.
 pub fn move_for(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -25,9 +29,12 @@ pub fn move_for(
             }
             MoveKind::Forward => {
                 pulled_tags::move_forward(cx, record.lock, record, reference)?;
+                // Another service whose change waits may use this tag. It gets another run, so that
+                // it can warn of what compose by hand would start.
                 scope.recall(|other| other.has_untried_change() && uses(other, reference));
             }
-            // Containers go back by the id of their image if the tag cannot, and the next run tries again.
+            // If the tag cannot go back, the containers are created by the id of their image, and
+            // the next run tries again.
             MoveKind::Back => {
                 if let Err(problem) = pulled_tags::move_back(cx, record.lock, record, reference, id)
                 {
@@ -36,11 +43,13 @@ pub fn move_for(
             }
         }
     }
-    // From here on, the stored attempt keeps other services from giving these tags back.
+    // The plan may count on a tag that another service had moved, and has given back since. Such a
+    // tag moves forward again. From here on, the stored attempt keeps other services from giving it
+    // back.
     for (reference, planned) in moved_by_others(&plan.observation, actions) {
         pulled_tags::regain(cx, record.lock, record, reference, planned)?;
     }
-    // Without actions, no later poll would see that.
+    // Without actions, the run would not observe again, and so would not see the moved tags.
     if actions.is_empty() && !due.is_empty() {
         plan.observe_again(scope, record)?;
     }

@@ -1,5 +1,9 @@
 //! Selects the actions of a plan that can be carried out now, and explains the others. Changes no
 //! container.
+//!
+//! This happens between the move of the files and the apply. By then the checks have vetoed some
+//! actions, as for a taken port, and it is known which files could not be updated. A container that
+//! needs such a file has to wait.
 
 use crate::decide::plan::{Action, Step};
 use crate::reconcile::preflight::handover_sequence::Turn;
@@ -19,11 +23,12 @@ use crate::state::record::extra_network::ExtraNetwork;
 pub struct Todo {
     /// The actions.
     pub actions: Vec<Action>,
-    /// Files that are not as the target has them.
+    /// The files of the working tree that are not as the target commit has them.
     pub unmoved: Unmoved,
-    /// The handovers between the actions.
+    /// The handovers, in which one action takes a port, a name, an address or data from another.
     pub turns: Vec<Turn>,
-    /// The orders of the actions; none until the apply begins.
+    /// Whether each `start_first` change starts first or has to stop first. Empty until the apply
+    /// begins.
     pub orders: Overlaps,
     /// The networks that were joined by hand; none until the apply begins.
     pub extra_networks: Vec<ExtraNetwork>,
