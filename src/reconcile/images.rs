@@ -1,4 +1,6 @@
-//! Images on this host: pulls and builds them, retains them for a rollback, and prunes them.
+//! Manages the images on this host. A run pulls or builds its images before any container stops, so
+//! that a failure there leaves the old version running. Replaced images are protected from
+//! `docker image prune` while a rollback may need them, and pruned by renew afterwards.
 
 pub mod build;
 mod build_model;

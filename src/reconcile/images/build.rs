@@ -1,5 +1,9 @@
-//! One build, which compose carries out beside the run. It makes an image under a private name,
-//! and changes no public name and no container.
+//! Runs one `docker compose build` in the background, for a service with `"build": true`. The run
+//! polls it, and can heal containers meanwhile.
+//!
+//! The image gets a private name (`renew-build:…`). No public name and no container changes here,
+//! so a failed build leaves everything as it was. A lock allows one build at a time for each state
+//! directory.
 
 use std::time::Duration;
 
@@ -34,7 +38,7 @@ use crate::wait::{Halt, Resumable, WaitReason};
 /// The time that the build of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running build. Dropping it ends compose, removes the sources and frees the builder, in this
+/// A running build. Dropping it ends compose, removes the sources and frees the build lock, in this
 /// order.
 pub struct Build {
     compose: Background,
@@ -47,7 +51,8 @@ pub struct Build {
     began_at: DateTime<Utc>,
 }
 
-/// Takes the right to build, unless another build has it. Ends the build of a killed run.
+/// Takes the build lock, or returns `None` if another build has it. Ends a build that a killed run
+/// has left running.
 ///
 /// # Errors
 /// Fails if the state directory cannot be written.
@@ -56,7 +61,8 @@ pub fn take_builder(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
     if ChildRecord::end_leftover(&cx.state.running_build(), LEFTOVER_TIMEOUT, cx.clients.clock) {
         log::warn!("stopped a build that a killed run had left behind");
     }
-    // It may have written into its folder since this pass removed that.
+    // The build of a killed run may have written into its folder again, after this sync had removed
+    // the folder.
     let temp = cx.state.temp();
     sweep_dead(Files::OWN, &temp).map_err(|cause| unwritable(&temp, &cause))?;
     Ok(Some(lock))
@@ -149,8 +155,9 @@ impl Build {
         hide(&uncoloured(output)).replace(&*root.to_string_lossy(), &cx.git.top().to_string_lossy())
     }
 
-    /// Removes the container that the classic builder leaves behind. A step can print any id, so
-    /// only a container counts that is as new as this build and belongs to no stack.
+    /// Removes the container that the classic builder leaves behind after a failed step. Its id
+    /// comes from the output, where a step can print any id. So the container is removed only if it
+    /// is as new as this build and belongs to no stack.
     fn remove_failed_step(&self, cx: &Context<'_>, output: &str) {
         let (Some(id), Ok(engine)) = (last_container(output), cx.clients.engine()) else { return };
         if let Ok(Some(step)) = engine.inspect(&ContainerId(id.to_owned()))

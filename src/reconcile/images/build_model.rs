@@ -1,5 +1,9 @@
-//! Prepares a build in a private folder: its sources from the target commit, and a model that has
-//! compose build them under a private name.
+//! Prepares a build in a private folder: writes its sources from the commit to deploy, and a
+//! compose file that builds them.
+//!
+//! The working tree is no fit source, since it is still at the old commit and may have untracked
+//! files. The compose file has only the one compose service, and gives its image a private name. So
+//! `shop-web:latest` stays on the running image until the containers are replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -66,7 +70,8 @@ impl Workspace<'_> {
         {
             service["platform"] = platform.clone();
         }
-        // The image gets these two names as labels, so it is the one that a build by hand makes.
+        // Compose puts the names of the project and the compose service into labels of the image.
+        // Both are kept, so that the image is the one that a build by hand makes.
         let model = json!({ "services": { &key.service: service }, "secrets": secrets });
         let (text, variables) = variables::as_compose_file(&model);
         Ok(Scope {
@@ -83,9 +88,10 @@ impl Workspace<'_> {
     fn section(&self) -> Result<Value, Problem> {
         let Source { section, stack, .. } = self.source;
         let mut build = section.0.as_object().cloned().unwrap_or_default();
-        // They are public, and so move with the name of the image.
+        // `tags` are public names, which the image gets later, together with its own name.
         build.remove("tags");
-        // The builder would take a base image that is too young, or look for a private name in a registry.
+        // With `pull`, the builder would take a base image that is younger than `image_min_age`, or
+        // look for the private name of a base image in a registry.
         let min_age =
             self.service.for_compose_service(&self.source.key.service).planner.image_min_age;
         if !min_age.is_zero() || !self.bases.is_empty() {
@@ -116,7 +122,8 @@ impl Workspace<'_> {
         Ok(build)
     }
 
-    /// The path that the builder gets for a part. A path beside the repository stays as it is.
+    /// The path that the builder gets for a `part` of the `build:` section, such as the context or
+    /// the Dockerfile. A path outside the repository stays as it is.
     fn place(&self, part: &str, declared: &Path) -> Result<Value, Problem> {
         let top = self.resolver.git().top();
         if let Some(path) = self.source.recipe.paths.get(part) {
@@ -159,9 +166,12 @@ impl Workspace<'_> {
         Ok(all)
     }
 
-    /// Gives the builder a Dockerfile beside the context, which so stays as it is. That is needed for
-    /// an inline one, which the classic builder ignores, and to name own bases privately: their
-    /// public names move only after all builds.
+    /// Writes a Dockerfile outside the context, so that the context stays as it is, and points
+    /// `build` at it.
+    ///
+    /// Two cases need that. The classic builder ignores an inline Dockerfile. And a base image that
+    /// renew has just built must be named by its private name, because public names move only after
+    /// all builds.
     fn copy_dockerfile(&self, build: &mut Value) -> Result<(), Problem> {
         let (Source { section, recipe, .. }, root) = (self.source, root_in(self.folder));
         let read =

@@ -1,4 +1,9 @@
-//! Refuses pulls and builds that would leave less than `disk_floor` on docker's disk. Never frees space.
+//! Refuses pulls and builds that would leave less than `disk_floor` free on docker's disk, because
+//! a full disk also harms the containers that run. Never frees space.
+//!
+//! Asking Docker Hub for the size of an image counts against its limit of pulls. So the size is
+//! found only as exactly as needed: not at all with plenty of room, from the present image if that
+//! fits several times, and otherwise from the registry.
 
 use std::path::Path;
 
@@ -27,7 +32,7 @@ const FREE_SPACE: &str = "see what takes the space with `docker system df` and f
 pub(super) enum Expected {
     /// The registry does not tell, or it is not worth asking.
     Unknown,
-    /// The size of its predecessor.
+    /// The size of the image that the pull replaces.
     Guess(u64),
     /// The registry's figure.
     Listed(u64),
@@ -134,8 +139,9 @@ pub fn add_disk_details(cx: &Context<'_>, job: &PullJob, problem: Problem) -> Pr
     ))
 }
 
-/// The planned pulls that would fail for lack of space or because the registry refuses them.
-/// A plan for a person also checks the platform, since it fetches the manifests for sizes anyway.
+/// The planned pulls that would fail for lack of space or because the registry refuses them. A plan
+/// that is shown to a person also checks the platform, since it fetches the manifests for their
+/// sizes anyway.
 pub fn failing_pulls(cx: &Context<'_>, jobs: &PullJobs, for_a_person: bool) -> UnavailableImages {
     let mut unavailable = UnavailableImages::new();
     for job in jobs {

@@ -1,5 +1,9 @@
-//! Removes images that renew pulled or built and that nothing needs any more.
-//! Never removes an image that somebody else pulled, and never uses force.
+//! Removes images that renew pulled or built and that nothing needs any more, so that updates do
+//! not fill the disk. With `prune_images`, this happens after the pulls or builds of a run, and
+//! after a change.
+//!
+//! The record (the service's state file) lists the images that renew itself has brought to the
+//! host. An image that somebody else pulled is never removed, and no removal uses force.
 
 use std::collections::BTreeSet;
 
@@ -165,7 +169,8 @@ fn remove_all(
 /// Removes an image and its tags. Returns false if it has come into use meanwhile.
 fn try_remove(engine: &Engine, image: &Image) -> Result<bool, Problem> {
     let id = [image.id.as_str().to_owned()];
-    // The digest of a pulled image outlasts its private name, so the id comes last.
+    // An image that was pulled by its digest still has that digest when its tags are gone. So it is
+    // removed by its id at the end.
     for name in image.repo_tags.iter().chain(&id) {
         match engine.remove_image(name) {
             Ok(()) | Err(EngineError::Refused { status: 404, .. }) => {}

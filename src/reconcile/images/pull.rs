@@ -1,4 +1,8 @@
-//! Pulls the images of a run one at a time. A failed pull does not cancel the others.
+//! Pulls the images of a run one at a time, before any container is replaced. A failed pull does
+//! not cancel the others: it only blocks the changes that need its image.
+//!
+//! Each pull waits for a permit, which limits the pulls of all runs together, and checks the free
+//! disk space. The engine then downloads while the run returns `Halt::Wait` and polls again later.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -39,7 +43,8 @@ enum PullState {
 
 struct Running {
     pull: ImagePull,
-    /// The image that gets its tag back, after a private pull that had to go by the tag.
+    /// The image that had the tag before the pull, and gets it back. This is set if a private pull
+    /// has to ask for the tag instead of a digest, which moves the local tag.
     keeps_tag: Option<ImageId>,
     began: Duration,
     /// The count of all downloads at the last poll.
@@ -61,7 +66,8 @@ impl Pulls {
     pub fn advance(&mut self, cx: &Context<'_>, stall: Duration) -> Resumable<UnavailableImages> {
         while let Some(job) = self.wanted.front_mut() {
             match self.present.advance(cx, job, stall) {
-                // A cache may name a digest that it cannot deliver, and the tag may have moved on.
+                // A registry cache may name a digest that it cannot deliver, and the tag may have
+                // moved on. So the pull is repeated by the tag.
                 Err(Halt::Failed(problem))
                     if problem.cause == Cause::ImageNotFound
                         && job.digest().is_some()
@@ -93,7 +99,8 @@ impl PullState {
             if suits(clients, digest, job.platform.as_deref(), None)? {
                 return Ok(name_image(clients, job, None)?);
             }
-            // The classic store gives a digest to one platform only.
+            // The image is here for another platform, and the classic store gives a digest to one
+            // platform only. So the pull goes by the tag, unless `image_min_age` fixes the digest.
             job.naming = Naming::Private(job.aged.clone());
         }
         let reference = job.reference.as_str();
@@ -152,6 +159,8 @@ impl Running {
     fn poll(&mut self, cx: &Context<'_>, job: &PullJob, stall: Duration) -> Resumable<()> {
         let (clients, reference) = (cx.clients, job.reference.as_str());
         let (now, before) = (clients.clock.monotonic(), self.pull.progress());
+        // The engine downloads only a few layers at a time, so this pull has not stalled while
+        // another one makes progress.
         if count_download(0) != self.downloads {
             self.pull.note_other_progress(now);
         }
@@ -162,6 +171,8 @@ impl Running {
             return Ok(());
         }
         let progress = self.pull.progress();
+        // The pull has turned out larger than the spare room, so the guess was wrong. The room is
+        // checked again with the registry's figure.
         if self.spare_for_guess.take_if(|spare| progress.bytes_total > *spare).is_some() {
             check_room(cx, job, Expected::ask(cx, job))?;
         }
@@ -172,7 +183,8 @@ impl Running {
     }
 }
 
-/// Gives a pulled image its local name, and then the tag back to the image that `keeps_tag`.
+/// Gives a pulled image its local name. If the pull has taken the tag from the image `keeps_tag`,
+/// gives it back.
 fn name_image(
     clients: &Clients<'_>,
     job: &PullJob,

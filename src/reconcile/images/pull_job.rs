@@ -1,4 +1,8 @@
-//! The exact image that a pull is to bring.
+//! Describes one pull: which image to ask the registry for, and which name it gets on this host.
+//!
+//! Both may differ from the reference in the compose file. If `db:latest` has moved, the new image
+//! is pulled by its digest and gets a private name, so that the local tag stays on the running
+//! image until the containers are replaced.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +13,8 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::images::local_image::parse;
 use crate::sys::sha256::sha256;
 
-/// The name of the image that waits for a tag. Like the tag, it belongs to the whole host.
+/// The private name of a pulled image that waits to get the tag `reference`. Like the tag, this
+/// name is shared by all services of the host.
 pub fn waiting_name(reference: &str) -> String {
     format!("{WAITING_TAGS}:{:.16}", sha256(&listed(reference).unwrap_or_default()))
 }
@@ -21,7 +26,8 @@ pub struct PullJob {
     pub reference: String,
     /// The platform, unless it is that of the host.
     pub platform: Option<String>,
-    /// The image that has aged, as `NAME@DIGEST`. The tag may move on before the pull begins.
+    /// The image that has waited out `image_min_age`, as `NAME@DIGEST`. It is pulled by this
+    /// digest, because the tag may move on to a younger image before the pull begins.
     pub aged: Option<String>,
     /// The name that the image gets.
     pub naming: Naming,
@@ -30,9 +36,10 @@ pub struct PullJob {
 /// The name that a pull gives its image.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Naming {
-    /// The reference.
+    /// The declared reference, such as `db:latest`.
     Public,
-    /// A private one, so that the local tag stays. Has the registry's `NAME@DIGEST`, if that is known.
+    /// A private name, so that the local tag stays. Has the registry's `NAME@DIGEST`, if that is
+    /// known.
     Private(Option<String>),
 }
 
@@ -93,7 +100,8 @@ impl PullJob {
         }
     }
 
-    /// Says in a problem with the processor that it is the one which `platform:` asks for.
+    /// Rewords a problem about a missing platform if `platform:` has asked for that platform, so
+    /// that it does not point at the host's processor.
     pub fn explain(&self, problem: Problem) -> Problem {
         if self.platform.is_some() && problem.cause == Cause::ImagePlatform {
             return self.other_platform("the registry does not have it for that platform");

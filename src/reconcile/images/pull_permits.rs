@@ -1,4 +1,6 @@
-//! Limits the pulls that this process has in progress. They share the line and the disk.
+//! Limits the pulls that this process has in progress. The runs of several services pull at the
+//! same time, and share the network and the disk: two images that each fit may fill the disk
+//! together. So each pull needs a permit first.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,11 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::sys::threads::mutex::locked;
 
 /// The most pulls at once. The engine downloads only three layers at a time (dockerd's
-/// `--max-concurrent-downloads`); the others are there so that a few hanging pulls block nobody.
+/// `--max-concurrent-downloads`). The limit is higher so that a few hanging pulls block nobody.
 const PULLS_MAX: usize = 8;
 
 /// The images being pulled, each with the bytes that it may still add to the disk.
 static PULLING: Mutex<Vec<(String, u64)>> = Mutex::new(Vec::new());
+/// The bytes that all pulls have downloaded. While it grows, a pull without progress may only be
+/// waiting for its turn in the engine.
 static DOWNLOADS: AtomicU64 = AtomicU64::new(0);
 
 /// The permission to pull one image. Dropping it frees the permit.

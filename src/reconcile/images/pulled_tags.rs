@@ -1,10 +1,11 @@
-//! Keeps the local tag of a pulled image on the effective image, since `docker compose up -d` by hand
-//! starts whatever has that tag.
+//! Keeps the local tag of a pulled image on the image that is meant to run now, since
+//! `docker compose up -d` by hand starts whatever has that tag.
 //!
-//! When `db:latest` has moved in its registry, the new image is pulled under a private name, and the
-//! record gets a [`PulledTag`]. From then on an observation lets the reference stand for that image. The
-//! tag itself moves when containers are made from it, and comes back in a rollback. Each move is stored
-//! first, so after a kill the place of the tag shows how far it came.
+//! When `db:latest` has moved in its registry, the new image is pulled under a private name
+//! (`renew-waiting:…`), and the record (the service's state file) gets a [`PulledTag`]. From then
+//! on renew plans as if `db:latest` named the new image. The tag itself moves only when containers
+//! are made from it, and comes back in a rollback. Each move is stored first, so after a kill the
+//! image that has the tag shows whether the move took place.
 
 use super::pull_job::waiting_name;
 use super::tags::{tag, untag};
@@ -32,7 +33,8 @@ pub fn note_private_pull(
     Ok(())
 }
 
-/// The same for a tag that was missing. It may have brought another image than the release has.
+/// Enters the pull of a tag that the host lacked, and that so got its name at once. An entry is
+/// needed only if the pull has brought another image than the current release has.
 pub fn note_public_pull(
     clients: &Clients<'_>,
     record: &mut Record,
@@ -67,7 +69,8 @@ pub fn move_forward(
     Ok(())
 }
 
-/// Moves a tag to the `planned` image again, if the rollback of another service has given it back since the plan.
+/// Moves a tag to the `planned` image again, if the rollback of another service has moved it back
+/// since the plan was made.
 pub fn regain(
     cx: &Context<'_>,
     lock: &ServiceLock,
@@ -82,7 +85,9 @@ pub fn regain(
     move_forward(cx, lock, record, reference)
 }
 
-/// Returns true if renew has put a tag on the `tagged` image, and no other service needs it there.
+/// Returns true if a rollback may take a tag away from the `tagged` image: renew has put it there,
+/// and no other service needs it there. Tags belong to the whole host, so the records of all
+/// services count.
 pub fn may_go_back(
     cx: &Context<'_>,
     service: &str,
@@ -115,8 +120,9 @@ fn needs(record: &Record, reference: &str, tagged: &str) -> bool {
         })
 }
 
-/// Returns true if a user of the tag is down for a snapshot. Its plan counts on the `tagged` image, but
-/// its attempt is stored only after the copy.
+/// Returns true if a compose service that uses the tag is down for a snapshot. Its plan counts on
+/// the `tagged` image, but `needs` cannot see that, because the attempt is stored only after the
+/// snapshot.
 fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
     record.data.stopped.iter().any(|key| {
         let past = record.service(key).filter(|past| !past.completed);
@@ -151,8 +157,8 @@ pub fn move_back(
     tag(cx.clients, effective, reference)
 }
 
-/// Brings the pulled tags up to date after a run. An image loses
-/// its private name once it has the tag, or is no longer the target.
+/// Brings the pulled tags up to date after a run. An image loses its private name once it has the
+/// tag, or is no longer the image to deploy.
 pub fn tidy(clients: &Clients<'_>, old: &Record, new: &mut Record, after: &Observation) {
     let has_changed = !new.image_pairs().eq(old.image_pairs());
     new.images.pulled_tags.retain(|reference, pulled| {
@@ -162,7 +168,7 @@ pub fn tidy(clients: &Clients<'_>, old: &Record, new: &mut Record, after: &Obser
             pulled.is_moved = false;
             return true;
         }
-        // The entry lets a later rollback give the tag back.
+        // The entry stays after the tag has moved, so that a later rollback can give the tag back.
         let stays = target.is_some() && pulled.explains(&pulled.id);
         if !stays || has_changed {
             drop_private_name(clients, reference, &pulled.id);
@@ -178,8 +184,8 @@ pub fn forget(clients: &Clients<'_>, images: &Images) {
     }
 }
 
-/// Removes the private name of a reference, unless another service has pulled a newer image for it. A
-/// name that cannot be removed goes to the next image.
+/// Removes the private name of a reference, unless another service has pulled a newer image under
+/// it. A failure is only logged, since the next pull moves the name to its own image.
 fn drop_private_name(clients: &Clients<'_>, reference: &str, id: &str) {
     let name = waiting_name(reference);
     if matches!(local_id(clients, &name), Ok(Some(named)) if named.0 == id)

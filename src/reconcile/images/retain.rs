@@ -1,7 +1,9 @@
-//! Retains replaced images for a rollback, each by a container that is never started.
+//! Protects replaced images from pruning, so that a rollback finds them without a registry. When a
+//! change replaces an image, renew creates a container from it that is never started, such as
+//! `shop-web-kept-ID`. That container is called a retainer.
 //!
 //! `docker image prune -a` spares such an image. `docker container prune` and `docker system prune`
-//! remove the container; a rollback then pulls a pruned image again by its digest.
+//! remove the retainer; a rollback then pulls a pruned image again by its digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,8 @@ use crate::state::Record;
 /// The names of retaining containers, by image id.
 pub type Retainers = BTreeMap<String, String>;
 
-/// The retainers needed for the current images of services that change their image or are removed.
+/// The retainers for the present images of the compose services that get another image or are
+/// removed.
 pub fn outgoing<'a>(
     record: &Record,
     changes: impl Iterator<Item = &'a Action>,

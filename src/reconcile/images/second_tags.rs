@@ -1,5 +1,9 @@
-//! Gives the images of a service's releases a second tag in the containerd store. That store drops an
-//! image when a build takes its only tag, even if containers use it.
+//! Gives the images of a service's kept releases a second tag (`renew-kept:…`) if the engine uses
+//! the containerd image store.
+//!
+//! That store drops an image when a build takes its only tag, even if containers use it. After
+//! `docker compose build` by hand, a rollback would find the old image gone. The tags are checked
+//! before a change and updated after it.
 //!
 //! Nothing is stored: the tags of a service are known by their prefix.
 
@@ -23,7 +27,7 @@ pub struct SecondTags<'c> {
 }
 
 impl<'c> SecondTags<'c> {
-    /// Makes no request.
+    /// Derives the prefix of a service's tags. Makes no request to the engine.
     pub fn of(clients: &'c Clients<'c>, state: &StateDir, service: &str) -> SecondTags<'c> {
         let owner = sha256(&format!("{} {service}", state.root().display()));
         SecondTags { clients, prefix: format!("{SECOND_TAGS}:{owner:.8}-") }
@@ -39,8 +43,9 @@ impl<'c> SecondTags<'c> {
         })
     }
 
-    /// Returns true if this pass has seen the tag on every image of the current release. It asks only
-    /// for images that a change inspects anyway, and not at all for a large stack.
+    /// Returns true if every image of the current release is known to have its second tag, so that
+    /// `update` can be skipped. It looks only at images that a change inspects anyway, and returns
+    /// false without looking for a large stack.
     pub(crate) fn cover_release(&self, record: &Record) -> bool {
         const ASKED_MAX: usize = 2;
         let ids: BTreeSet<&str> = record.image_pairs().map(|(_, id)| id).collect();
@@ -89,13 +94,15 @@ impl<'c> SecondTags<'c> {
         Ok(())
     }
 
-    /// Tags an image unless it is gone, and notes its origin while that can be seen.
+    /// Tags an image unless it is gone. Also records whether the image was made on this host, while
+    /// the engine still shows that.
     fn add(&self, id: &str, record: &mut Record) -> Result<(), Problem> {
         let Some(image) = self.clients.known_image(id)? else { return Ok(()) };
         if let Err(problem) = tag(self.clients, id, &self.name(id)) {
             return if is_here(self.clients, id)? { Err(problem) } else { Ok(()) };
         }
-        // A later time of tagging would pass for a build by hand that gave the same image.
+        // Tagging updates the engine's time of the last tag. If that were later than the recorded
+        // build, it would pass for a build by hand that gave the same image.
         for built in record.images.built.values_mut().flatten().filter(|built| built.id == id) {
             built.at = self.clients.clock.now();
         }
@@ -109,8 +116,9 @@ impl<'c> SecondTags<'c> {
         Ok(())
     }
 
-    /// Removes a tag, but not its image, which is for `prune_images` to decide. The engine deletes an
-    /// image with its last tag, and keeps it if that tag moves to another image first.
+    /// Removes a tag, but not its image, which is for `prune_images` to decide. The engine deletes
+    /// an image with its last tag, but not if that tag moves away. So a last tag is moved to
+    /// another image before it is removed.
     fn remove(&self, name: &str, id: &ImageId) -> Result<(), Problem> {
         let engine = self.clients.engine()?;
         if engine.image(&parse(id.as_str())?)?.is_some_and(|image| image.repo_tags.len() == 1)

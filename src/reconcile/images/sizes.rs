@@ -1,5 +1,9 @@
-//! The download size of a pull. Docker Hub counts each download of a manifest as a pull, so every
-//! manifest is downloaded once.
+//! Finds out how much a pull would download, for the check of the free disk space and for
+//! `renew plan`.
+//!
+//! The size is in the manifest of the image, and Docker Hub counts each download of a manifest
+//! against its limit of pulls. So a sync keeps every manifest in the state directory and downloads
+//! it only once, and the size of the present image can serve as an estimate.
 
 use super::pull_job::PullJob;
 use crate::clients::NEIGHBOURS_MAX;
@@ -19,7 +23,8 @@ pub(super) struct Sizes<'a> {
 }
 
 impl<'a> Sizes<'a> {
-    /// Finds the digest of a job, which is free of charge. `None` if the registry does not tell.
+    /// Finds the digest of a job, which does not count as a pull. `None` if the registry does not
+    /// tell.
     pub fn of(cx: &'a Context<'a>, job: &'a PullJob) -> Option<Sizes<'a>> {
         let name = job.name().ok()?;
         let image = match name.digest() {
@@ -36,8 +41,10 @@ impl<'a> Sizes<'a> {
         Some(self.kept(&self.image)?.bytes_beside(&[]))
     }
 
-    /// The size on disk of the image that has the tag now. Another tag may name quite another
-    /// flavour, so its image stands in only where a question is known to count as a pull.
+    /// The size on disk of the image that has the tag now, as an estimate for the new one. If the
+    /// host lacks the tag, the largest image of the same repository stands in, but only for Docker
+    /// Hub. Another tag may be a quite different variant, so that guess is made only where asking
+    /// is known to count as a pull.
     pub fn of_predecessor(&self) -> Option<u64> {
         let engine = self.cx.clients.engine().ok()?;
         match engine.image(&Reference::parse(self.reference).ok()?).ok()? {

@@ -1,5 +1,14 @@
-//! The names of built images: a private one from the build on, and the public ones from the moment
-//! at which containers are to run the image. Also forgets the builds that nothing needs any more.
+//! Manages the names of the images that renew builds. Such an image has up to three kinds:
+//!
+//! - A private name (`renew-build:…`) from the build on, so that the public names stay on the
+//!   running image.
+//! - The public names, which are its `image` and `build.tags`, from the moment at which containers
+//!   are to run it.
+//! - A mark (`renew-source:…`), which tells what it was built from even after the state is lost.
+//!   The mark ends with the lineage: a hash of the sources, including those of the base images that
+//!   renew builds.
+//!
+//! After a run, `tidy` forgets the builds that nothing needs any more.
 
 use std::collections::BTreeSet;
 
@@ -59,20 +68,23 @@ pub fn name_publicly(
     let built = images.build_of(reference, id);
     mark(clients, reference, id, built.map_or("", |built| &built.lineage))?;
     let tags = built.into_iter().flat_map(|built| &built.tags);
-    // The reference comes last, since the next run goes by it.
+    // The reference comes last, because the next run takes it as the sign that all names have
+    // moved.
     tags.map(String::as_str).chain([reference]).try_for_each(|name| tag(clients, id, name))
 }
 
-/// The lineage of an image whose sources are those of no known target.
+/// The lineage in the mark of an image whose sources match no commit that renew knows of.
 const OUTDATED: &str = "outdated";
 
-/// A built image also gets the tag `renew-source:NAMEHASH-SOURCEHASH`, its mark. Returns the part before
-/// SOURCEHASH. The mark outlives the state; a label would make the image differ from one built by hand.
+/// Returns the part before SOURCEHASH of the mark `renew-source:NAMEHASH-SOURCEHASH`. The mark
+/// outlives the state. It is a tag because a label would make the image differ from one built by
+/// hand.
 fn mark_prefix(reference: &str) -> String {
     format!("{BUILD_MARKS}:{:.12}-", sha256(&listed(reference).unwrap_or_default()))
 }
 
-/// The lineage with which renew has given an image a reference, if it has.
+/// Reads the lineage from the mark that the image `id` has for a `reference`. `None` without such a
+/// mark.
 pub fn marked_lineage(
     clients: &Clients<'_>,
     reference: &str,
@@ -95,7 +107,8 @@ fn mark(clients: &Clients<'_>, reference: &str, id: &str, lineage: &str) -> Resu
     old.try_for_each(|name| tag(clients, id, name).and_then(|()| untag(clients, name)))
 }
 
-/// Marks the images that have their names from somebody else, or from an earlier renew.
+/// Marks the images that have no mark because somebody else, or an earlier version of renew, gave
+/// them their names.
 pub fn mark_adopted(
     clients: &Clients<'_>,
     service: &Service,
@@ -148,7 +161,8 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
         let id = images.get(reference).and_then(|image| image.build.as_ref()?.image_id.as_ref());
         let mut all = record.images.built.get_mut(reference).into_iter().flatten();
         let Some(built) = all.find(|built| Some(&built.id) == id) else { continue };
-        // Nobody knows the bases of an image that somebody else built. They count from now on.
+        // The base images of a build by somebody else are unknown. The present ones are recorded,
+        // so that a later change of a base image is noticed.
         for (name, own) in sources.bases_of(reference) {
             let names = images.get(own.unwrap_or(name)).map(names_here).unwrap_or_default();
             if !names.is_empty() {
@@ -168,7 +182,7 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
         !all.is_empty()
     });
     if !record.images.private.is_empty() {
-        // The build of a killed run could still make its image.
+        // The build of a killed run could still make its image, so it is ended first.
         let _builder = take_builder(cx);
         record.images.private.retain(|name| {
             let released = release(cx.clients, name, &(&wanted - &failed));
