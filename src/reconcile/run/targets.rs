@@ -1,5 +1,23 @@
-//! The state that a run works towards: the stacks of the target commit, and the current release for
-//! compose services that have to wait. Changes no container.
+//! The *target* of a run: the state that its containers are to reach. Changes no container.
+//!
+//! Mostly that is what the newest commit declares. But suppose that a commit changes `web` and
+//! gives `db` a new major version, which waits for approval. `web` is to follow git, while `db`
+//! must still be healed from the *release*, the version that was last deployed and verified. So a
+//! target has git's stacks, a list of *waits* (reasons to stay on the release), and a *fallback*:
+//! the same stacks with the recorded definition in place of each compose service that waits.
+//!
+//! A target is made in two steps, because some waits show only in containers and images:
+//!
+//! - `Target::resolve` has compose resolve the stacks, and adds the waits that are known
+//!   beforehand: an unusable stack, a closed update window, or a quarantine in the *record* (the
+//!   state file of the service).
+//! - `Target::observe` polls the engine, and adds waits such as a missing approval or a container
+//!   that a backup tool has stopped. A new wait gives a new fallback, whose images may not have
+//!   been observed yet, so the step repeats until the fallback stays the same.
+//!
+//! `Target::actions` then plans against git, and replaces the actions of the waiting compose
+//! services by actions against the fallback. The submodules find the single reasons, and
+//! `decide::effective_version` weighs them.
 
 mod approval;
 pub mod consent;
@@ -48,43 +66,46 @@ use files::lacking_files::LackingFiles;
 use files::{encrypted_env, encrypted_files, missing_file, shared_files};
 use images::{mounted_images, unpulled};
 
-/// The most polls of one observation. Mounted images, a new wait and its image each need one more.
+/// The most polls that `Target::observe` makes before it gives up. Changed ids of mounted images, a
+/// new wait and the image of that wait each need one more poll.
 const OBSERVATIONS_MAX: usize = 10;
 
 /// The resolved stacks of a service, with their fallback.
 pub struct Target {
-    /// The service with the settings of its stacks.
+    /// The entry of renew.json, combined with the `x-renew` settings in its compose files.
     pub service: Arc<Service>,
     /// The folders from which its containers may have been made.
     directories: Arc<BTreeSet<String>>,
     /// The stacks as git declares them.
     pub stacks: Stacks,
-    /// The same in the planner's terms.
+    /// `stacks`, reduced to what the planner compares.
     pub desired: Desired,
-    /// The current release, if any compose service has to wait.
+    /// The stacks with the release in place of each waiting compose service; `None` if none waits.
     pub fallback: Option<Fallback>,
-    /// What the changes wait for. A new entry takes effect with the next [`Target::observe`].
+    /// The waits that this run has found. A new entry takes effect with the next
+    /// [`Target::observe`].
     pub waiting: WaitList,
-    /// The waits of the latest observation, with those of the record.
+    /// `waiting` as of the latest observation, plus the waits that follow from the record.
     pub in_effect: WaitList,
-    /// The versions that these have in effect.
+    /// The effective version of each compose service (git's or the release's), given `in_effect`.
     pub decision: Decision,
-    /// The releases beside the quarantine, as of the first observation. A rollback that ends during a
-    /// run must not begin the next try in it.
+    /// For each compose service with a failure on record, its release and how far its rollback has
+    /// come. This is found once, at the first observation: a rollback that ends during a run must
+    /// not begin the next try in the same run.
     released: Option<BTreeMap<ServiceKey, Released>>,
-    /// The question for a person, as far as the run has come with it.
+    /// What the run has found out so far about changes that need approval.
     pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
     to_be_pulled: BTreeSet<String>,
-    /// The files of the host for which it has other content.
+    /// The files that the host keeps although the target commit has other content for them.
     pub contested: Unmoved,
-    /// What the latest observation says of changed networks.
+    /// Details on changed networks from the latest observation, for the text of a refusal.
     pub network_facts: networks::NetworkFacts,
-    /// What it says of the files in another directory.
+    /// The files that containers made in another directory would lose, also for that text.
     lacking_files: LackingFiles,
-    /// Mounts of renew's own directories.
+    /// The mounts that give a container access to renew's own directories.
     pub exposures: Vec<Exposure>,
-    /// The reason why it is unknown if a window is open.
+    /// The problem that keeps renew from telling whether an update window is open.
     pub clock_problem: Option<Problem>,
 }
 
@@ -100,14 +121,16 @@ impl Target {
         }
     }
 
-    /// Adds the facts that the planner lacks to a `text`, wherever that describes their danger.
+    /// Extends each description of a refusal in `text` by details that the planner does not have:
+    /// how a network differs, and which files a new directory lacks.
     pub fn add_facts_to(&self, text: &mut String) {
         self.network_facts.add_to(text);
         self.lacking_files.add_to(text);
     }
 
-    /// Resolves the stacks of a service. Upgrades a `record` of an earlier version, and adds the
-    /// containers that are taken over to it.
+    /// Resolves the stacks of a service, and finds the waits that need no observation. Also
+    /// upgrades a `record` that an earlier version of renew wrote, and enters the containers that
+    /// renew takes over because it has no record of them.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
@@ -145,6 +168,8 @@ impl Target {
             clock_problem: None,
             to_be_pulled: BTreeSet::new(),
         };
+        // First come the reasons for which the whole service waits. `read_desired` depends on them,
+        // since it tells the planner whether changes are allowed.
         if let Some(part) = target.stacks.unusable() {
             target.waiting.add(Waiter::All, Why::Unusable(part));
         } else if scope.is_beside_build() {
@@ -171,10 +196,10 @@ impl Target {
         Ok(target)
     }
 
-    /// Observes containers and images, as if the `unpulled` tags had not moved.
+    /// Observes containers and images, as if the `unpulled` tags had not moved in their registries.
     ///
-    /// What is seen can begin a wait, or lift a quarantine. That gives another fallback, which may have
-    /// images of its own, so the poll is repeated until the fallback stays the same.
+    /// An observation can begin a wait or lift a quarantine. That gives another fallback, which may
+    /// have images of its own, so the poll is repeated until the fallback stays the same.
     pub fn observe(
         &mut self,
         scope: RunScope<'_>,
@@ -182,6 +207,7 @@ impl Target {
         unpulled: &BTreeSet<String>,
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
+        // A wait of the whole service was added after the fallback was chosen.
         if self.waiting.of_all().is_some() && self.waits().all.is_none() {
             self.read_anew(scope, record)?;
         }
@@ -195,7 +221,8 @@ impl Target {
             }
             unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
             if scope.is_rollback() {
-                // What the failed change has removed comes back whatever `heal` says.
+                // A compose service that the failed change has removed comes back, whatever the
+                // setting `heal` says.
                 let is_removed =
                     |key: &&ServiceKey| record.last_quarantine(key).is_some_and(|it| it.absent);
                 seen.observed.begun.extend(self.decision.going_back().filter(is_removed).cloned());
@@ -210,6 +237,8 @@ impl Target {
                 networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
             self.lacking_files =
                 LackingFiles::find(scope.top(), (&self.stacks, &self.desired), &seen);
+            // Outgoing containers are old ones that run beside their successors. If they still
+            // serve, a rollback can go back to them.
             let old = seen.outgoing.iter().map(|container| container.key());
             seen.observed.never_stopped =
                 old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();
@@ -219,8 +248,9 @@ impl Target {
         Err(Problem::engine(Cause::NotReached, message, "the next run looks again"))
     }
 
-    /// Finds out if another service owns the containers that this one does not declare. Asking is
-    /// costly, so it waits until there is one.
+    /// Tells the planner what other services declare, so that it does not take their containers for
+    /// orphans. Finding that out is costly, so it happens only if there is a container that this
+    /// service does not declare.
     fn learn_of_orphans(&mut self, scope: RunScope<'_>, observation: &Observation) {
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.effective().known_services.get(&container.project);
@@ -239,8 +269,8 @@ impl Target {
         }
     }
 
-    /// Lets all changes wait if no window is open, as may be the case after a long pull. A window that has
-    /// opened meanwhile is left to the next run, because nothing was pulled for it.
+    /// Lets all changes wait if no update window is open, as may be the case after a long pull. A
+    /// window that has opened meanwhile is left to the next run, because nothing was pulled for it.
     pub fn check_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         if self.waiting.of_all().is_some() {
             return Ok(());
@@ -254,8 +284,11 @@ impl Target {
         Ok(())
     }
 
+    /// Lets all changes of the service wait. Healing goes on.
     fn wait_as_a_whole(&mut self, scope: RunScope<'_>, record: &Record, why: &Why) {
-        // The first starts of a renamed stack replace its old containers, and are no healing.
+        // The compose services of a renamed stack have no containers yet, so starting them looks
+        // like healing. But they would replace the containers of the old name, so each gets a wait
+        // of its own.
         for stack in self.stacks.list.iter().filter(|_| window::is_renamed(scope.service, record)) {
             for (name, _) in stack.model().services() {
                 let key = ServiceKey::new(stack.project(), name);
@@ -265,7 +298,9 @@ impl Target {
         self.waiting.add(Waiter::All, why.clone());
     }
 
-    /// Narrows the wait of all compose services to those that have nothing to finish.
+    /// Exempts the compose services with an `unfinished` change from a wait of the whole service,
+    /// by giving each of the others a wait of its own. For example, a window that closes must not
+    /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
     fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         let why = match self.waiting.of_all() {
             None | Some(Why::Unusable(_)) => return Ok(()),
@@ -286,7 +321,8 @@ impl Target {
         Ok(())
     }
 
-    /// The compose services for which git declares the version that they have to reach in any case.
+    /// The compose services with an `unfinished` change whose image and definition git still
+    /// declares.
     fn finishing(
         &self,
         scope: RunScope<'_>,
@@ -315,7 +351,8 @@ impl Target {
         desired
     }
 
-    /// Derives the planner's input again, because the stacks or the permission for changes are others.
+    /// Derives the planner's input and the fallback again, after the stacks have changed or the
+    /// whole service has begun to wait.
     fn read_anew(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         self.read_desired(scope);
         encrypted_files::enter(scope, &self.stacks, record, &mut self.desired);
@@ -323,7 +360,8 @@ impl Target {
         self.choose_fallback(scope, record, None).map(drop)
     }
 
-    /// Decides which versions are in effect, and makes the fallback fit. Returns true if there is a new one.
+    /// Decides the effective version of each compose service, and builds the fallback for that
+    /// decision. Returns true if the fallback is new, so that its images have to be observed.
     fn choose_fallback(
         &mut self,
         scope: RunScope<'_>,
@@ -368,7 +406,7 @@ impl Target {
         self.fallback.as_ref().map_or(&self.desired, |fallback| &fallback.desired)
     }
 
-    /// The decision in the planner's terms.
+    /// The compose services that the planner has to keep on the release, with their reasons.
     pub fn waits(&self) -> &Waits {
         static NONE: Waits = Waits { all: None, by_service: BTreeMap::new() };
         self.fallback.as_ref().map_or(&NONE, |fallback| &fallback.waits)
@@ -384,7 +422,7 @@ impl Target {
         matches!(self.decision.of(key), EffectiveVersion::GoesBack(_))
     }
 
-    /// The files that may move to the target.
+    /// The files of the working tree that may be updated to the target commit.
     pub fn moving(&self) -> Moving {
         policy::moving(&self.desired, self.waits()).except(self.waiting.files())
     }
@@ -394,7 +432,8 @@ impl Target {
         scope.cx.worktree.unmoved(scope.name(), self.stacks.paths())
     }
 
-    /// The edges that its stacks declare.
+    /// The graph of what the compose files state: `depends_on`, and shared namespaces, volumes and
+    /// restarts.
     pub fn graph(&self) -> Graph {
         self.stacks.dependencies().with_parents(ties(&self.desired))
     }
@@ -414,8 +453,9 @@ impl Target {
     }
 }
 
-/// The version that a compose service has to reach whatever the time: the one to which a rollback goes
-/// forward again, or one whose `pre_start` hook has begun and may have migrated data.
+/// The version that a compose service has to reach even outside an update window. In a rollback,
+/// that is the quarantined version which comes back because the old one has failed too. Otherwise
+/// it is the goal of an open attempt whose `pre_start` hook has begun, and may have migrated data.
 fn unfinished<'r>(
     scope: RunScope<'_>,
     record: &'r Record,

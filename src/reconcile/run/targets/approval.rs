@@ -1,4 +1,10 @@
-//! Finds the changes that wait for approval, and those that have a tie to them. Changes nothing.
+//! Finds the changes that wait for a person because of the setting `approval`, and the changes that
+//! have to wait with them. Changes nothing.
+//!
+//! With `approval: "major"`, a step from `postgres:16` to `postgres:17` gets a request with an ID,
+//! and `db` stays on its release until somebody approves that ID on the host or in a commit. The
+//! question is reviewed with each observation until the plan has passed the approval check. It may
+//! be put off until after the pulls, since only the image behind a moved tag tells its version.
 
 mod in_git;
 
@@ -17,11 +23,11 @@ use crate::state::record::approvals::{ApprovalRequest, Approvals, Approved, Exac
 #[derive(Default)]
 pub struct Question {
     stage: Stage,
-    /// The state for the record, once the run has looked.
+    /// The approvals to store in the record; `None` until the run has reviewed them.
     found: Option<Approvals>,
     /// The targets that the request is for.
     pub(crate) targets: Vec<ExactTarget>,
-    /// The problem of a commit that approves them in vain.
+    /// The warning for a commit that lists their ID although it may not approve them.
     pub(crate) warning: Option<Problem>,
 }
 
@@ -38,7 +44,8 @@ enum Stage {
 }
 
 impl Question {
-    /// Looks at an observation, and adds what has to wait to the list.
+    /// Finds the changes that lack approval, makes the request for them, and adds them to `waiting`
+    /// together with the changes that are tied to them.
     pub(super) fn review(
         &mut self,
         at: &Versions<'_>,
@@ -55,7 +62,8 @@ impl Question {
 
         let may_pull =
             self.stage != Stage::Due && at.scope.kind == RunKind::Sync && !at.is_deferred();
-        // A start does not wait for the pulls of others, so it cannot be asked about later.
+        // A start that needs no pull may happen before the pulls of others, so the question about
+        // it cannot be put off.
         let is_urgent = asking.iter().any(|change| {
             change.action.step == Step::Start && !change.action.pulls() && at.needs_approval(change)
         });
@@ -69,7 +77,7 @@ impl Question {
         if asking.is_empty() {
             return Ok(());
         }
-        // The notice with the ID may be older than an upgrade of compose.
+        // An upgrade of compose can change the ID. The ID that was announced before stays valid.
         let ids = at.ids_of(&self.targets);
         let asked = recorded.request.as_ref().map(|it| &it.id).filter(|id| ids.contains(id));
         let may_commit = in_git::is_allowed(at, &asking);
@@ -93,7 +101,7 @@ impl Question {
         Ok(())
     }
 
-    /// Gives a record the findings.
+    /// Writes the approvals and the open request into a `record`.
     pub(super) fn enter(&self, decision: &Decision, record: &mut Record) {
         if let Some(found) = &self.found {
             record.approvals.clone_from(found);
@@ -101,7 +109,8 @@ impl Question {
         }
     }
 
-    /// Returns true if the question was put off for a pull, and is due with the next observation.
+    /// Notes that the pulls are over. Returns true if the question was put off for them, so that
+    /// the run has to observe again.
     pub fn falls_due(&mut self) -> bool {
         std::mem::replace(&mut self.stage, Stage::Due) == Stage::AfterPull
     }

@@ -1,5 +1,11 @@
-//! Consent by a commit, which lists an ID under `accepted` in a stack's `x-renew`. It enters the same
-//! fingerprints into the record as `renew accept`, so no later step knows the difference.
+//! Lets a commit accept a change that renew refuses because it would leave data behind, such as a
+//! mount that moves to another volume.
+//!
+//! The refusal offers an ID, and a commit consents by listing that ID under `accepted` in a stack's
+//! `x-renew`. `review` runs after the first draft of a plan. It enters the same fingerprints (the
+//! identifiers of refusals) into the record as `renew accept`, so no later step knows the
+//! difference. The ID covers the *stakes*, a hash of each refusal, and the present release, so an
+//! old line in git cannot accept a later change.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,8 +27,9 @@ use crate::state::record::consent::{Consent, ConsentRequest, GivenConsent};
 use crate::sys::env::hostname;
 use crate::sys::sha256::sha256;
 
-/// Brings the consents of a `record` in step with git, and notes what a commit could still accept. Returns
-/// true if the `planned` actions are out of date now.
+/// Brings the consents of a `record` in step with git, and notes what a commit could still accept.
+/// Returns true if the accepted refusals have changed, so that the `planned` actions are out of
+/// date.
 pub fn review(
     scope: RunScope<'_>,
     (target, observation): (&Target, &Observation),
@@ -76,8 +83,9 @@ pub fn review(
     record.accepted != before
 }
 
-/// Ends a consent whose dangers are gone in the `new` record. The request gets the ID for its release, which is
-/// another if a neighbour's change has gone ahead.
+/// Ends a consent once the `new` record has none of its refusals left. Also renews the ID of an
+/// open request, which depends on the release and so changes if a neighbour's change has gone
+/// ahead.
 pub fn settle(scope: RunScope<'_>, new: &mut Record) {
     if let Some(given) = &mut new.pending.consent.given {
         given.dangers.retain(|it| new.accepted.contains(it));
@@ -91,18 +99,22 @@ pub fn settle(scope: RunScope<'_>, new: &mut Record) {
     }
 }
 
-/// The fingerprint of a renamed project does not say which data stays behind.
+/// A short hash of what a refusal puts at stake. It includes the description, because the
+/// fingerprint of a renamed project does not say which data stays behind.
 fn stake_of(danger: &Danger) -> String {
     format!("{:.16}", sha256(&format!("{} {}", danger.fingerprint, danger.description)))
 }
 
-/// A rollback brings the number of a release back, but neither that of the newest one nor the count of consents.
+/// The ID that accepts these `stakes` on this host at this point of its history. A rollback brings
+/// the number of a release back, so the ID also depends on the number of the newest release and the
+/// count of ended consents, which do not go back.
 fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> String {
     let moment = (record.release, record.newest_release, record.pending.consent.n_ended);
     listed_ids::id_for(scope, &json!([hostname(), scope.name(), moment, stakes]).to_string())
 }
 
-/// The dangers of git's changes that nobody has `accepted` on the host; `None` if any of them needs that.
+/// The refusals of git's changes that nobody has `accepted` on the host. Returns `None` if any of
+/// them can only be accepted there.
 fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Danger>> {
     let Observation { record, observed, .. } = at.observation;
     let memory = at.stacks.memory(record);
@@ -114,7 +126,8 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
     let changes = at.changes(observed);
     refused.retain(|danger| changes.iter().any(|action| danger.is_caused_by(action)));
 
-    // A mount also moves if an image drops a `VOLUME`, or if somebody has changed a container or a link.
+    // A commit may only accept the moves of mounts that git itself has edited. A mount also moves
+    // if an image drops a `VOLUME`, or if somebody has changed a container or a link.
     let mut edited = observed.clone();
     for container in &mut edited.containers {
         let key = container.key();
@@ -146,7 +159,8 @@ fn source_at<'d>(definition: &'d Value, target: &str) -> Option<[&'d Value; 3]> 
     Some([&mount["type"], &mount["source"], &volume["name"]])
 }
 
-/// Returns `None` if git has no file for the line.
+/// Makes the request that offers `id`. Returns `None` if git has no compose file in which the ID
+/// could be listed.
 fn request_for(
     at: &Versions<'_>,
     id: String,

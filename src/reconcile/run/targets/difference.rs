@@ -1,4 +1,9 @@
-//! Compares what git declares with the release, and tells a rotation from other changes. Changes nothing.
+//! Compares what git declares for a compose service with its release, the version that was last
+//! deployed. Changes nothing.
+//!
+//! It tells a *rotation*, in which existing variables or secrets only get new values, from other
+//! changes. A rotated password may go ahead on the old image while a new image waits or is
+//! quarantined.
 
 use serde_json::Value;
 
@@ -11,7 +16,8 @@ use crate::stacks::model::storage::opened;
 use crate::stacks::stack::{Stacks, declared};
 use crate::state::{Record, ServiceRecord};
 
-/// Selects the compose services that git declares otherwise than the release has them.
+/// Selects the `keys` for which git declares another image reference, definition or number of
+/// replicas than the release has, or which git adds or removes.
 pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Keys) -> Keys {
     let mut keys = keys.clone();
     if keys.is_empty() {

@@ -1,4 +1,11 @@
-//! Plans healing and rollbacks from the current release while changes wait. Changes nothing.
+//! Plans healing and rollbacks from the current release (the last verified version) while changes
+//! wait. Changes nothing.
+//!
+//! If a new `db` waits for approval and its container is lost, the old `db` must come back,
+//! although git declares the new one. The *fallback* is git's stacks with the recorded definition
+//! in place of each waiting compose service. The planner runs on it a second time, and those
+//! actions replace the ones that were planned from git. A compose service that is *restored* goes
+//! further: any container that is not of the release is replaced, which is how a rollback works.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,25 +23,28 @@ use crate::stacks::model::storage::data::is_anonymous;
 use crate::stacks::stack::Stacks;
 use crate::state::{Record, is_network};
 
-/// The waiting compose services whose reference stands for another image than that of their release.
-/// Each has the id of that one, or its digest if it has to be pulled again.
+/// The waiting compose services whose image reference no longer stands for the image of their
+/// release, as after a tag has moved. Each has the id of the release's image, or its digest if it
+/// has to be pulled again.
 pub type Pinned = BTreeMap<ServiceKey, String>;
 
 /// The target, with the current release in place of each compose service that waits.
 pub struct Fallback {
     /// The stacks, in which waiting compose services have their recorded definitions.
     pub stacks: Stacks,
-    /// The same in the planner's terms.
+    /// `stacks`, reduced to what the planner compares.
     pub desired: Desired,
     /// The compose services that wait, with their reasons.
     pub waits: Waits,
-    /// The images that the planner knows by their ids. The stacks keep the references, since the apply step
-    /// may give those back, and containers are then made as compose by hand would.
+    /// The images that the planner knows by their ids. `stacks` keeps the references, since the
+    /// apply step may move those tags back, and containers are then made as compose by hand would
+    /// make them.
     pub pinned: Pinned,
 }
 
-/// Adds the compose services to `pinned` that have to be. Those that only wait are judged once the
-/// `images` are observed, so that a closed window costs no request.
+/// Adds to `pinned` each waiting compose service whose reference names another image than that of
+/// its release. One that is not restored is judged only once the `images` are observed, so that a
+/// closed window costs no request to the engine.
 pub(super) fn pin_images(
     clients: &Clients<'_>,
     record: &Record,
@@ -64,7 +74,8 @@ pub(super) fn pin_images(
 }
 
 impl Fallback {
-    /// Has the planner heal what waits from its recorded image, whatever its tag or sources are now.
+    /// Has the planner heal each waiting compose service from its recorded image, even if its tag
+    /// has moved or the sources of its build have changed.
     pub(super) fn with_recorded_images(mut self, record: &Record) -> Fallback {
         for stack in &mut self.desired.stacks {
             for (name, declared) in &mut stack.services {
@@ -154,7 +165,8 @@ impl Fallback {
                 declared.policy.recreate_on.image &= !runs_recorded_image;
                 if let Some(recorded) = recorded {
                     declared.files.clone_from(&recorded.files);
-                    // Its other mounts are part of the release.
+                    // The release has other mounts or another directory than git would give it, and
+                    // that is part of the version to restore.
                     if !recorded.mounted_otherwise.is_empty() || recorded.elsewhere.is_some() {
                         recorded.compared_sha256().clone_into(&mut declared.definition);
                     }
@@ -165,9 +177,12 @@ impl Fallback {
     }
 }
 
-/// Stops an orphan again whose return has failed. Any other addition is removed then, but the anonymous volume
-/// of this one has the data of a release. So has that of an addition in whose place a rollback by hand starts
-/// an orphan again.
+/// Makes a rollback stop a container instead of removing it, for the sake of its anonymous volume.
+///
+/// A rollback removes a compose service that the failed change had added. But if that was an orphan
+/// (dropped from git earlier) whose return has failed, its anonymous volume has the data of a
+/// release. The same holds for an addition in whose place a rollback by hand starts an orphan
+/// again.
 fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observation) {
     let (key, record) = (action.key(), &observation.record);
     let containers = Vec::from_iter(observation.containers_of(&key));
@@ -191,8 +206,9 @@ fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observatio
     }
 }
 
-/// Returns true if an action would start the container that a rollback has left to a one-shot. That is of
-/// the version which failed, and the release's own has completed long ago.
+/// Returns true if an action would start the container that a rollback has left to a one-shot (a
+/// job that runs and exits). That container is of the version which failed, and the release's own
+/// job has completed long ago.
 fn repeats_failed_one_shot(action: &Action, record: &Record) -> bool {
     let past = record.service(&action.key()).filter(|past| past.completed && action.starts_again());
     past.is_some_and(|past| action.containers.iter().any(|id| !past.containers.contains(id)))

@@ -1,4 +1,6 @@
-//! The files that make a change wait or stay behind: compose files, mounted files and encrypted ones.
+//! How files affect the target of a run: which compose files and mounted files stay behind git
+//! while a change waits, and which files (encrypted, missing, or written on the host) stand in the
+//! way of a change.
 
 pub mod encrypted_env;
 pub mod encrypted_files;

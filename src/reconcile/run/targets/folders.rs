@@ -1,4 +1,6 @@
-//! The folders from which the containers of a service may have been made.
+//! The folders from which the containers of a service may have been made. A container names the
+//! directory of its compose file, and one from an unknown directory counts as made elsewhere. When
+//! a commit moves a compose file, the record therefore remembers the old folder.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,8 +12,8 @@ use crate::state::Record;
 use crate::sys::disk::fs::real;
 use crate::sys::disk::path::is_yaml;
 
-/// Adds the folders that the service's compose files have left, and notes new ones in the record. The
-/// containers name the old folder until they change.
+/// Returns the folders of the configuration, plus those that the service's compose files have left.
+/// Notes a newly left folder in the record, since the containers name it until they change.
 pub(super) fn with_former(
     scope: RunScope<'_>,
     stacks: &Stacks,

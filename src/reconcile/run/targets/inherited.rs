@@ -1,5 +1,7 @@
-//! The changes that a run only has to judge, since a person or an earlier run has made them. They get
-//! actions for the history and the notice. Changes nothing.
+//! Describes the changes that a run only has to verify, because a person has made them by hand or
+//! an earlier run has left them without a verdict. Their containers exist, so the planner has no
+//! action for them. This module makes one up, so that the history and the notice can say what
+//! changed. Changes nothing.
 
 use super::{Target, started_by_hand};
 use crate::decide::plan::{Action, BACK, Gist, ImagePair, Reason, ServiceKey, Step};

@@ -1,4 +1,6 @@
-//! The IDs with which a commit approves or accepts a change: how they are made, and where git lists them.
+//! The IDs with which a commit approves a waiting change or accepts a refused one. renew shows an
+//! ID, and a person lists it under `approved` or `accepted` in a stack's `x-renew`. This module
+//! makes the IDs, looks them up, and finds the commit that has listed one.
 
 use std::path::Path;
 
@@ -12,7 +14,8 @@ use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 use crate::text::sanitize::short_id;
 
-/// A hash that is keyed with what only this host knows: a `subject` may have passwords, and notices have the ID.
+/// Makes the ID for a `subject`. The hash is keyed with what only this host knows, because the
+/// subject may contain passwords and the ID appears in notices.
 pub fn id_for(scope: RunScope<'_>, subject: &str) -> String {
     let created = scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
     let machine = text_or_empty(Path::new("/etc/machine-id"), 64);
@@ -24,7 +27,8 @@ pub fn is_listed(stacks: &Stacks, list: IdList, id: &str) -> bool {
     stacks.settings.iter().flat_map(|it| &it.blocks).any(|block| block.lists(list, id))
 }
 
-/// The file of a stack that has its `x-renew`, else its first, if git has that.
+/// The file in which to list an ID: the one with the stack's `x-renew`, else its first compose
+/// file. Returns `None` if git does not track that file.
 pub fn file_of(stack: &Stack, scope: RunScope<'_>) -> Option<String> {
     let of_block = stack.resolved.settings.as_ref().and_then(|places| places.blocks.last());
     let first = || {

@@ -1,4 +1,9 @@
-//! Keeps a compose service that git removes, while a release that stays in effect needs it. Changes nothing.
+//! Keeps a compose service that git removes, while an old version that stays in effect needs it.
+//! Changes nothing.
+//!
+//! Suppose that a commit removes `cache` and gives `web` a version that does without it. If that
+//! change of `web` waits or is refused, the old `web` runs on, so `cache` must stay too, and so
+//! must any removed compose service that `cache` needs.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! What people have to know of the networks that git declares otherwise than the host has them. Changes
-//! nothing.
+//! Adds details to the refusal of a network that git declares otherwise than the host has it: which
+//! of its settings differ, and which other stacks would be cut off if it were recreated. A person
+//! needs both before accepting the change, and the planner knows neither. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +13,13 @@ use crate::reconcile::preflight::changed_networks::{find, key_of};
 use crate::stacks::model::difference;
 use crate::stacks::stack::Stacks;
 
-/// The facts that the planner lacks, for the description of each changed network.
+/// For each changed network, the description of its refusal and the details to append.
 #[derive(Default)]
 pub struct NetworkFacts(Vec<(String, String)>);
 
 impl NetworkFacts {
-    /// Finds the changed keys, and the other stacks on each network. Asks the engine only if there is one.
+    /// Finds the settings that differ, and the other stacks on each changed network. Asks the
+    /// engine only if a network has changed.
     pub(super) fn find(
         clients: &Clients<'_>,
         stacks: &Stacks,
@@ -49,7 +51,7 @@ impl NetworkFacts {
         Ok(NetworkFacts(all))
     }
 
-    /// Adds them to a `text`, wherever that describes such a network.
+    /// Appends the details to each description of such a network in `text`.
     pub fn add_to(&self, text: &mut String) {
         for (description, facts) in &self.0 {
             *text = text.replace(description, &format!("{description}{facts}"));

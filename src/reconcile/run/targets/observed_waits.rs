@@ -1,4 +1,6 @@
-//! Gathers the waits that only an observation shows, for the decision. Changes nothing.
+//! Gathers the *waits* (reasons to keep a compose service or its image on the release) that show
+//! only once containers and images are observed. For example, a backup tool has stopped `db`, or a
+//! moved tag needs approval. `Target::observe` calls this after each poll. Changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +16,10 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 impl Target {
-    /// Adds the waits for tools, for approval, for a host that starts nothing and for what a release needs. Has the
-    /// observation show the image of the release wherever only the new one waits.
+    /// Adds the waits for a tool that has stopped a container, for approval, for an engine that
+    /// starts nothing, and for removals that a release still needs. The removals come last, since
+    /// they depend on all other waits. Wherever only a new image waits, the observation is edited
+    /// to show the image of the release.
     pub(super) fn add_observed_waits(
         &mut self,
         scope: RunScope<'_>,
@@ -55,7 +59,7 @@ impl Target {
 
         let decision = self.decision_for(scope, record, observation);
         for (key, why) in needed::removals(&self.stacks, &self.desired, &decision, observation) {
-            // Under its new name it would run twice.
+            // If the removal is half of a rename, the new name waits too, or both would run.
             for (_, new) in renames.iter().filter(|(old, _)| *old == key) {
                 self.waiting.add(Waiter::ComposeService(new.clone()), why.clone());
             }
@@ -64,7 +68,7 @@ impl Target {
         Ok(())
     }
 
-    /// Lists what has a tie to a change whose image `is_missing`.
+    /// Lists the changes that have to wait together with a change whose image `is_missing`.
     pub fn tied_to_pulls(
         &self,
         scope: RunScope<'_>,
@@ -78,7 +82,8 @@ impl Target {
         tied::to_missing_images(&at, is_missing)
     }
 
-    /// The waits of the run and of the record. Before anything is `seen`, all that might be quarantined wait.
+    /// The waits of the run and of the record. Before anything is `seen`, every compose service
+    /// that might be quarantined waits.
     pub(super) fn all_waits(
         &self,
         scope: RunScope<'_>,
@@ -148,11 +153,13 @@ impl Target {
         }
     }
 
-    /// The changes that wait because a tool has stopped a container.
+    /// The changes that wait because a tool, for backups or for putting idle containers to sleep,
+    /// has stopped a container.
     ///
-    /// The tool starts the old container again, so that one keeps its files. During a backup its
-    /// dependents wait too, since they would fail without it, and so do the containers whose namespace
-    /// or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing else.
+    /// The tool starts the old container again, so that container keeps its files. During a backup
+    /// its dependents wait too, since they would fail without it, and so do the containers whose
+    /// namespace or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing
+    /// else.
     fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, Why> {
         let Observation { observed, record, .. } = observation;
         let mut waiting = BTreeMap::new();
@@ -172,7 +179,8 @@ impl Target {
         waiting
     }
 
-    /// The dependents and parents of a compose service that would get new containers from git.
+    /// The compose services that would get new containers from git, and that either depend on `key`
+    /// or are its parents (it uses their namespace or volumes).
     fn changing_around(&self, observation: &Observation, key: &ServiceKey) -> Vec<ServiceKey> {
         let (desired, memory) = (&self.desired, self.stacks.memory(&observation.record));
         let mut parents = ties(desired).remove(key).unwrap_or_default();

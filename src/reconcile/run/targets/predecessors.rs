@@ -1,7 +1,9 @@
 //! Finds the versions that a compose service replaces. Changes nothing.
 //!
-//! Usually that is its own record. But a commit may rename `db` to `postgres`, rename the folder, or bring
-//! back a stack that was removed. The new name has no record, and yet it opens the old data.
+//! Usually that is its own entry in the record (the state file of the service). But a commit may
+//! rename `db` to `postgres`, rename the folder, or bring back a stack that was removed. The new
+//! name has no record, and yet it opens the old data. Approvals compare it with its predecessors,
+//! so that a rename cannot bring in a major version unasked.
 
 use serde_json::Value;
 
@@ -72,7 +74,8 @@ pub fn find(
     }
     if found.is_empty() {
         let Some(departed) = departed::load(state) else {
-            // Any version may have written its data.
+            // The list of removed compose services cannot be read, so any version may have written
+            // the data.
             let version = ServiceRecord { image: "unknown".to_owned(), ..ServiceRecord::default() };
             let unknown = Predecessor { key: key.clone(), version };
             return Vec::from_iter((!new.data.is_empty()).then_some(unknown));

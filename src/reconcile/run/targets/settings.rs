@@ -1,4 +1,9 @@
-//! Chooses the settings that a run goes by: those of the target, or those of the release.
+//! Chooses the `x-renew` settings (those in compose files) that a run goes by: those of the newest
+//! commit, or those of the release, the version that was last deployed.
+//!
+//! Mostly the newest hold. But a commit that drops `snapshot` and changes an image still gets its
+//! snapshot, and a rollback verifies the old version by the old settings. A service that is held
+//! after `renew rollback` keeps the settings of its release.
 
 use crate::config::Service;
 use crate::problem::{Cause, Problem};
@@ -14,7 +19,7 @@ pub fn recorded(scope: RunScope<'_>, record: &Record) -> Service {
     let mut service = scope.configured.with_settings(latest);
     if latest != released {
         let of_release = scope.configured.with_settings(released);
-        // A commit cannot drop a guard for its own change.
+        // A commit cannot drop a safeguard, such as a snapshot, for its own change.
         service.keep_guards_of(&of_release);
         if scope.is_rollback() {
             (service.verify, service.health) = (of_release.verify, of_release.health);
@@ -32,7 +37,8 @@ pub(super) fn adopt(scope: RunScope<'_>, stacks: &Stacks, record: &mut Record) -
     }
     record.settings.latest.clone_from(&record.settings.released);
     let mut service = recorded(scope, record);
-    // The commit that is taken back may have brought the snapshot.
+    // The safeguards in git count too, since the commit that is taken back may be the one that
+    // asked for a snapshot.
     service.keep_guards_of(&scope.configured.with_settings(declared.map_or(&[], Vec::as_slice)));
     service
 }

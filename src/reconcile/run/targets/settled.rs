@@ -1,5 +1,10 @@
-//! The observe step of a run. Facts that other runs have collected are good enough to find that
-//! there is nothing to do, and for nothing else. Changes nothing.
+//! The observe step of a run, with a short cut for a *settled* service, one that needs no work.
+//! Changes nothing.
+//!
+//! Most runs find nothing to do, so the runs of a round share one poll of the engine and one
+//! reading of git. Such facts may be some seconds old. They are good enough to find that there is
+//! nothing to do, and for nothing else: a run that finds work polls the engine itself, and has its
+//! pass (the fetch and the runs after it) repeated if that has not asked the remote.
 
 use std::sync::atomic::Ordering;
 
@@ -16,8 +21,8 @@ use crate::stacks::source::worktree::Moving;
 use crate::state::{Record, leases};
 use crate::wait::{Halt, Resumable};
 
-/// Observes a service. If the result gives it work, the engine was asked by this run and the remote
-/// by this pass.
+/// Observes a service. If the result shows work to do, it comes from this run's own poll of the
+/// engine and this pass's own request to the remote.
 ///
 /// # Errors
 /// Fails if the engine does not answer. Halts with [`Halt::Repeat`] if the run needs fresher facts
@@ -72,7 +77,8 @@ fn has_work(
         || !tags::moves(scope, target, observation, &[])?.is_empty()
         || stack_files::is_torn_apart(scope, target, &observation.record)?
         || !started_by_hand::find(scope.cx.clients, target, observation)?.is_empty()
-        // A host that keeps a slot needs the newest commit: an older one would look like a revert.
+        // A host that keeps a slot of the lease needs the newest commit: an older one would look
+        // like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
         || moving != Moving::Nothing && target.unmoved(scope)?.0.iter().any(|path| moving.includes(path)))
 }
@@ -84,8 +90,9 @@ fn needs_git(target: &Target) -> bool {
         || target.stacks.list.iter().any(|stack| !stack.resolved.large.is_empty())
 }
 
-/// Returns true if an action is refused for a compose service of another directory, or with other mounts or
-/// networks. The data guard lets git create nothing for it, so only the current release can heal it.
+/// Returns true if an action is refused because the release was made in another directory, or with
+/// other mounts or networks than git declares. Nothing may be created from git then, since data
+/// could stay behind, so only the current release can heal the compose service.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
     let is_for = |kind: DangerKind| action.gist == Gist::Obstacle(kind.name().to_owned());
     let is_rearranged = is_for(DangerKind::MountMoved) || is_for(DangerKind::Network);

@@ -1,11 +1,14 @@
-//! Recognises a version that somebody has started by hand: one that waits, or git's own. Changes nothing.
+//! Recognises a version that somebody has started by hand, as with `docker compose up -d`: one that
+//! waits, or the one that git declares. Changes nothing.
 //!
-//! It may have migrated its data by now, so going back unasked would do more harm than good. It gets the
-//! attempt that renew would have stored for it. To the rest of the run it is then a change that was cut
-//! off before its verdict: it is verified, and becomes a release or is rolled back.
+//! That version may have migrated its data by now, so going back unasked would do more harm than
+//! good. It gets the *attempt* that renew would have stored, the note in the record that a change
+//! has begun. To the rest of the run it is then a change that was cut off before its verdict: it is
+//! verified, and becomes a release or is rolled back.
 //!
-//! Any other hotfix of a compose service that waits is left alone while it runs. One that crashes is treated like
-//! a waiting version, since nothing else would replace it.
+//! A *hotfix* is a container made by hand from any other definition. While the change of its
+//! compose service waits, it is left alone as long as it runs. A hotfix that crashes is treated
+//! like a waiting version, since nothing else would replace it.
 
 use super::Target;
 use crate::clients::Clients;
@@ -27,8 +30,9 @@ use crate::sys::sha256::sha256;
 /// The label that sets the recorded definition of a container that somebody made apart from all in git.
 const MADE_BY_HAND: &str = "renew.made-by-hand";
 
-/// Lists the compose services that have got such a version, or whose hotfix crashes. A quarantine or a
-/// hold undoes such a change instead.
+/// Lists the compose services that were started by hand on a new version, or whose hotfix crashes.
+/// Those under a quarantine or a hold (after `renew rollback`) are left out, since these undo such
+/// a change.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -62,8 +66,9 @@ pub fn find(
     Ok(found)
 }
 
-/// Returns true if new containers have the image and the definition of git, and the release has not. Where
-/// a person is asked about images, the image is enough: no later change may bring it in unnoticed.
+/// Returns true if containers that are not those of the release have git's image and definition,
+/// and the release differs from git. With the setting `approval`, a new image alone is enough: no
+/// later change may bring that image in unnoticed.
 fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceKey) -> bool {
     let Observation { record, observed, .. } = observation;
     let Some((past, declared)) = record.service(key).zip(target.desired.service(key)) else {
@@ -81,7 +86,8 @@ fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceK
     let memory = target.stacks.memory(record);
     let is_redefined = memory.service(key).is_some_and(|it| it.definition != declared.definition);
     let skips_approval = has_new_image && asks_approval(target, key);
-    // The run replaces them anyway, and verifies that.
+    // Mounted files have changed too, so the run replaces these containers anyway, and verifies
+    // that.
     if past.files != declared.files && target.follows_git(key) && !skips_approval {
         return false;
     }
@@ -105,6 +111,7 @@ fn asks_approval(target: &Target, key: &ServiceKey) -> bool {
     target.service.for_compose_service(&key.service).approval != Approval::Never
 }
 
+/// Returns true if all containers of a compose service already have its waiting `change`.
 fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -> bool {
     let PendingChange { key, has_new_image, .. } = change;
     let Some(declared) = target.desired.service(key) else { return false };
@@ -157,7 +164,8 @@ pub fn attempt(
             declared_record(stack, &key.service, target.desired.service(key)?, past, unmoved)?
         }
     };
-    // No run has seen the files as they were at its start.
+    // No run has noted this change, so it is unknown with which files the container started. Those
+    // of the release are assumed.
     if let (Some(past), None) = (past, observation.record.pending.of(key)) {
         goal.files.clone_from(&past.files);
     }

@@ -1,4 +1,9 @@
-//! Collects the facts from which `decide::effective_version::ties` finds what waits together. Changes nothing.
+//! Finds the changes that have to wait together with one that lacks approval or an image. If a
+//! commit bumps `db` and gives `web` a setting for that version, `web` must not go ahead alone.
+//!
+//! This module collects the facts, and `decide::effective_version::ties` decides. A *tie* is a
+//! connection between two changes (see `run::ties`), a *root* is a change that waits for a reason
+//! of its own, and a *moved tag* is a new image under an unchanged reference. Changes nothing.
 
 use chrono::{DateTime, Utc};
 
@@ -18,7 +23,8 @@ use crate::reconcile::run::ties;
 use crate::stacks::stack::declared;
 use crate::state::ServiceRecord;
 
-/// Lists the changes that are `asking`, and those of `all` changes that wait with them.
+/// Lists the changes that are `asking` for approval, and those of `all` changes that wait with
+/// them.
 pub fn to_approval(
     at: &Versions<'_>,
     asking: &[Change<'_>],
@@ -49,7 +55,8 @@ pub fn to_approval(
     Ok(changes.waiters(&roots, &in_git))
 }
 
-/// Lists what waits with the changes whose image `is_missing`. Those have a veto of their own.
+/// Lists what waits with the changes whose image `is_missing`. Those changes are blocked by their
+/// failed pull already, so mostly they need no wait themselves.
 pub fn to_missing_images(
     at: &Versions<'_>,
     is_missing: impl Fn(&Action) -> bool,
@@ -97,7 +104,8 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
     for action in all {
         let key = action.key();
         let declared = at.desired.service(&key);
-        // What no run has noted is later than all that one has, whatever the clock says.
+        // A change that no run has noted yet counts as later than every noted one, whatever the
+        // clock says.
         let target = record.pending.target_of(&key, declared, DateTime::<Utc>::MAX_UTC);
         if at.has_new_image(action) {
             changes.new_images.insert(key.clone());
@@ -150,8 +158,8 @@ fn beside_images(at: &Versions<'_>, moved_tags: &Keys) -> Result<Keys, Problem> 
     Ok(actions.iter().map(Action::key).chain(begun).collect())
 }
 
-/// Returns true if what git declares has failed beside the waiting image. Its containers may still be
-/// there, and then the planner sees no change.
+/// Returns true if git's definition and files have failed on the release's image, while the new
+/// image waited. The failed containers may still be there, and then the planner sees no change.
 fn has_failed_on_old_image(at: &Versions<'_>, key: &ServiceKey) -> bool {
     let record = &at.observation.record;
     let Some((past, declared)) = record.service(key).zip(at.desired.service(key)) else {

@@ -1,5 +1,10 @@
-//! Compares a target with what runs: which changes it has, which of them are major, and what exactly a
-//! person approves. Changes nothing.
+//! Compares the target (what git declares) with what runs, for the sake of approvals. Changes
+//! nothing.
+//!
+//! It finds which actions are changes and not just healing, and which of them may be major, such as
+//! `postgres:16` to `postgres:17`. It also says what exactly a person approves: one image with one
+//! definition, files and env, so that a later commit or a tag that moves again needs a new
+//! approval.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +37,8 @@ pub struct Versions<'a> {
     pub stacks: &'a Stacks,
     pub desired: &'a Desired,
     pub observation: &'a Observation,
-    /// The compose services that go back, stay, or finish what has begun, and so do not ask.
+    /// The compose services that go back, stay on their release, or finish what has begun. They
+    /// need no approval.
     pub exempt: BTreeSet<ServiceKey>,
 }
 
@@ -47,7 +53,8 @@ pub struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// The setting that a `service` has for it. A commit cannot escape that by renaming a compose service.
+    /// The `approval` setting of a `service` for this change: the strictest among its present and
+    /// former names, so that a commit cannot escape it by renaming a compose service.
     pub fn setting_in(&self, service: &Service) -> Approval {
         let names =
             self.replaces.iter().map(|old| &old.key.service).chain([&self.action.compose_service]);
@@ -66,7 +73,8 @@ impl Versions<'_> {
         listed_ids::is_listed(self.stacks, IdList::Approved, id)
     }
 
-    /// The approvals that are for the present target. Each learns the further names of its image.
+    /// Selects the `recorded` approvals that still match the target. Each is extended by the ids
+    /// and digests under which its image has become known since.
     pub fn still_given(&self, recorded: &Approvals) -> Approvals {
         let mut given = recorded.given.clone();
         // A commit can take back what another has approved.
@@ -91,7 +99,8 @@ impl Versions<'_> {
         Approvals { given, ..Approvals::default() }
     }
 
-    /// The actions that would do more than heal, with those that follow from them, whatever the time.
+    /// The actions that would do more than heal, with those that follow from them, as if an update
+    /// window were open.
     pub fn changes(&self, observed: &Observed) -> Vec<Action> {
         let service = self.scope.service;
         let allowed = read_desired(self.stacks, service, self.scope.top(), &Changes::Allowed);
@@ -159,8 +168,11 @@ impl Versions<'_> {
         }
     }
 
-    /// An update that may be major counts as one wherever it could harm data. A client harms that of its
-    /// database. But a person has chosen a tag that git changes, so only a known leap asks for a client then.
+    /// Returns true if an update counts as major.
+    ///
+    /// Where the versions do not tell, it counts if it could harm data: that of the compose service
+    /// itself, or that of a database whose client it is. For a client, an unknown step counts only
+    /// if its tag has moved, since a person has chosen a tag that git changes.
     fn may_be_major(&self, action: &Action, old: &Predecessor) -> bool {
         let (past, new) = (&old.version, action.image.declared.as_deref().unwrap_or_default());
         let [before, after] = self.claims(action, past).unwrap_or_default();
@@ -172,7 +184,8 @@ impl Versions<'_> {
             Leap::Small => false,
             Leap::Major => true,
             Leap::Calendar => self.holds_data(action, old) || is_client(),
-            // The image will tell once it is here, and nothing is deployed before renew has looked again.
+            // The image will tell its version once it is here, and nothing is deployed before renew
+            // has observed again.
             Leap::Unknown if action.pull && self.is_deferred() => false,
             Leap::Unknown if action.builds() && !self.scope.is_preview() => false,
             Leap::Unknown => {
@@ -240,7 +253,8 @@ impl Versions<'_> {
         ExactTarget { key: key.clone(), sha256: hash_of(declared, &declared.definition), image }
     }
 
-    /// The same `targets` under each older version of compose, so that its upgrade takes no approval back.
+    /// The same `targets` with the hashes that older versions of compose would give, since those
+    /// print a definition differently. An upgrade of compose must take no approval back.
     fn spellings(&self, targets: &[ExactTarget]) -> [Vec<ExactTarget>; 2] {
         let respell = |target: &ExactTarget, index: usize| {
             let (stack, service) = declared(&self.stacks.list, &target.key)?;

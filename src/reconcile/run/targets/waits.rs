@@ -1,5 +1,9 @@
-//! The reasons in a record for which compose services stay on the current release: a hold, a
-//! quarantine, or a renamed project that nobody has accepted. Changes nothing.
+//! Reads from the record (the state file of a service) why compose services stay on the current
+//! release instead of following git, and words the error for that. Changes nothing.
+//!
+//! The main reasons are a *hold*, which lasts from `renew rollback` until `renew follow`; a
+//! *quarantine*, which keeps a version that has failed from being tried again; and a renamed
+//! project that nobody has accepted. They outlast a run, so each run derives them anew.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +26,8 @@ use crate::text::sanitize::short_id;
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;
 
-/// Lists the compose services that wait. Without `images`, all that might be quarantined do.
+/// Lists the compose services that wait. Until the `images` are observed, every one that might be
+/// quarantined waits.
 pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
@@ -65,7 +70,8 @@ pub fn from_record(
     waits
 }
 
-/// The reason of all compose services under a hold, or while an order is carried out.
+/// The reason for which all compose services stay on the release: a hold, a stack that stands in
+/// for its failed successor, or a `renew rollback` that is being carried out.
 fn hold(scope: RunScope<'_>, record: &Record) -> Option<Why> {
     if let Some(Hold { release, since }) = &record.hold {
         let since = since.format("%Y-%m-%d %H:%M UTC");
@@ -240,8 +246,9 @@ fn comparable(stacks: &Stacks, key: &ServiceKey, version: &ServiceRecord) -> Ser
     }
 }
 
-/// A failed target is the same under another name. So each new compose service inherits the failures of
-/// those that have left its project, and if it matches one, the old name keeps running in its place.
+/// Keeps a rename from lifting a quarantine. Each new compose service inherits the failures of
+/// those that have left its project. If it matches one of these failures, the old name keeps
+/// running in its place.
 fn follow_renames(failed: &mut quarantine::AllFailed, record: &Record, desired: &Desired) {
     let mut left = failed.clone();
     left.retain(|key, _| desired.service(key).is_none() && record.service(key).is_some());

@@ -1,4 +1,6 @@
-//! Approval by a commit, which lists the ID under `approved` in a stack's `x-renew`. Changes nothing.
+//! Approval by a commit. Instead of approving a waiting change on the host, a person can list the
+//! ID of its request under `approved` in a stack's `x-renew`. This module says whether that counts,
+//! and which file to suggest for the line. Changes nothing.
 
 use std::path::Path;
 
@@ -7,8 +9,9 @@ use crate::reconcile::run::targets::listed_ids::file_of;
 use crate::reconcile::run::targets::versions::{Change, Versions};
 use crate::stacks::stack::declared;
 
-/// Returns true if a commit may approve these changes. Whoever can push could also drop the `approval` of
-/// a stack, but not that of renew.json.
+/// Returns true if a commit may approve these changes. It may if only the stack's own `x-renew`
+/// asks for approval, since whoever can push could drop that setting as well. If renew.json asks,
+/// it takes `approval_by_commit`.
 pub fn is_allowed(at: &Versions<'_>, asking: &[Change<'_>]) -> bool {
     let host = at.scope.configured;
     let host_asks = |change: &Change<'_>| {
@@ -17,7 +20,7 @@ pub fn is_allowed(at: &Versions<'_>, asking: &[Change<'_>]) -> bool {
     host.host_settings.reads_stacks && (host.approval_by_commit || !asking.iter().any(host_asks))
 }
 
-/// The warning for an ID that is listed in vain.
+/// The warning for an ID that a commit lists although it may not approve that change.
 pub fn not_allowed(id: &str) -> Problem {
     Problem::setup(
         Cause::NoEffect,
@@ -26,8 +29,8 @@ pub fn not_allowed(id: &str) -> Problem {
     )
 }
 
-/// The file that is to list the ID. There is none if a container mounts it or an image is built from it,
-/// since the new line would make another target.
+/// The file in which a person is to list the ID. Returns `None` if a container mounts that file or
+/// an image is built from it, since the new line would then alter the very change that it approves.
 pub fn file_for(at: &Versions<'_>, first: &Change<'_>) -> Option<String> {
     let of_change = declared(&at.stacks.list, &first.action.key()).map(|(stack, _)| stack);
     let file = file_of(of_change.or(at.stacks.list.first())?, at.scope)?;

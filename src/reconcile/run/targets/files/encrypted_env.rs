@@ -1,4 +1,6 @@
-//! Names a stack's encrypted `.env` in a problem.
+//! Explains a stack that does not resolve because its `.env` is encrypted. The error would only
+//! speak of an unset variable or a bad configuration, so this module adds a hint that names the
+//! file.
 
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;

@@ -1,5 +1,9 @@
-//! Tells the encrypted secrets that are new to a compose service from the ciphertext that it has already.
-//! Changes nothing.
+//! Finds the files that would reach a container still encrypted with sops. Changes nothing.
+//!
+//! A container that gets ciphertext in place of its password will probably not work. So the planner
+//! is told of each encrypted secret that is new to a compose service. Ciphertext that the release
+//! has already, and encrypted files that are no secrets, only get a warning, since the program may
+//! decrypt them itself.
 
 use std::path::Path;
 
@@ -13,7 +17,7 @@ use crate::stacks::resolve::export::PROGRAM;
 use crate::stacks::stack::Stacks;
 use crate::state::Record;
 
-/// Tells the planner of the new ones.
+/// Enters into `desired` the encrypted secrets that are new to their compose services.
 pub(in crate::reconcile::run::targets) fn enter(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -27,7 +31,8 @@ pub(in crate::reconcile::run::targets) fn enter(
         let past_of = |name: &str| record.service(&ServiceKey::new(stack.project(), name));
         for (name, files) in &stack.resolved.sealed {
             for file in &files.secrets {
-                // In the folder of another tool, that tool may have decrypted it.
+                // If the release was made in the folder of another tool, that tool may have
+                // decrypted the file, so its containers may never have had the ciphertext.
                 let had = past_of(name)
                     .filter(|past| past.elsewhere.is_none())
                     .and_then(|past| past.files.get(file));
@@ -84,7 +89,8 @@ pub fn warnings(
                 );
             }
         }
-        // A takeover restarts nothing.
+        // A container that renew has taken over was not recreated, so it may still mount the
+        // ciphertext of a file that renew decrypts.
         for Container { compose_service: name, mounts, .. } in
             containers.iter().filter(|it| it.project == stack.project())
         {

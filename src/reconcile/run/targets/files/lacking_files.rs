@@ -1,5 +1,9 @@
-//! Names the files that containers of another directory have there, and that new ones would not find. Reads no
-//! content and changes nothing.
+//! Names the files that a stack would lose by moving from another directory into renew's working
+//! tree. Reads no content and changes nothing.
+//!
+//! Suppose that another tool started `shop` in `/opt/tool/shop`, where an untracked `.env` and
+//! `uploads/` lie. New containers would find neither, so renew refuses the move until a person
+//! accepts it. This module adds to that refusal which files to copy first.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,8 +28,9 @@ const NAMED_IN_FOLDER_MAX: usize = 5;
 /// The most entries of one mounted folder that are compared, since it may hold a library of photos.
 const COMPARED_MAX: usize = 10_000;
 
-/// The places to compare for each project of another directory, with the description of its danger. They are
-/// compared only for a refusal, so a settled run reads no folder.
+/// For each project that runs from another directory, the description of its refusal and the places
+/// to compare. They are compared only when a refusal is shown, so a run without work reads no
+/// folder.
 #[derive(Default)]
 pub struct LackingFiles(Vec<(String, Places)>);
 
@@ -35,7 +40,7 @@ struct Places {
     /// The other directories.
     folders: BTreeSet<PathBuf>,
     mounts: BTreeSet<(PathBuf, PathBuf)>,
-    /// Those that compose would read if they existed.
+    /// The env files that compose would read if they existed.
     env_files: BTreeSet<(PathBuf, PathBuf)>,
 }
 
@@ -71,7 +76,7 @@ impl LackingFiles {
         LackingFiles(all)
     }
 
-    /// Adds them to a `text`, wherever that describes such a project.
+    /// Appends the lacking files to each description of such a refusal in `text`.
     pub fn add_to(&self, text: &mut String) {
         for (description, places) in &self.0 {
             if text.contains(description) {
@@ -82,7 +87,7 @@ impl LackingFiles {
 }
 
 impl Places {
-    /// Adds those of one compose service, whose containers were `seen` in another directory.
+    /// Adds the places of one compose service, whose containers were `seen` in another directory.
     fn add(
         &mut self,
         top: &Path,
@@ -114,7 +119,7 @@ impl Places {
         self.folders.insert(other.to_path_buf());
     }
 
-    /// The words that continue the description of the danger; empty if nothing is lacking.
+    /// The words that continue the description of the refusal; empty if nothing is lacking.
     fn describe(&self) -> String {
         let mut lacking = BTreeSet::new();
         for (old, new) in self.mounts.iter().filter(|(old, _)| !is_gone(old)) {
@@ -149,7 +154,8 @@ fn is_coming(stack: &Stack, top: &Path, path: &Path) -> bool {
     is_in_commit && !path.exists()
 }
 
-/// The path that lies to the folder `to` as `path` does to the folder `from`.
+/// The path that has the same position relative to the folder `to` as `path` has relative to
+/// `from`.
 fn counterpart(path: &Path, from: &Path, to: &Path) -> PathBuf {
     let mut base = to.to_path_buf();
     for common in from.ancestors() {

@@ -1,4 +1,6 @@
-//! Says what became of a compose file that a service had and the target lacks.
+//! Improves the error for a service that was deployed before, and whose compose file the newest
+//! commit lacks. Git can tell whether the file was renamed; if it was not, the stack was probably
+//! meant to be retired.
 
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;

@@ -1,5 +1,11 @@
-//! A file that several services mount goes back for all of them when one fails with it. Each reads
-//! that from the quarantine of the failed one. Changes no container.
+//! Takes a mounted file back for all services when one of them has failed with it. Changes no
+//! container.
+//!
+//! Suppose that `shop` and `wiki` both mount `nginx.conf`, and `shop` fails with its new version.
+//! The working tree has the file only once, so the rollback of `shop` takes it back for `wiki` too.
+//! While it resolves its target, `wiki` reads that from the quarantine (the list of failed
+//! versions) of `shop`. It then leaves the old file in place, and returns to its earlier release if
+//! it had already changed with the new one.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +18,9 @@ use crate::stacks::source::path_owners::{FailedFile, failed_files, overlaps};
 use crate::stacks::stack::Stacks;
 use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
 
-/// Lets such files wait, and those who mount them. Sets the compose services that have changed with them back to
-/// their earlier release, and stores that record unless the run is a preview.
+/// Adds waits for the files with which another service has failed, and for the compose services
+/// that mount them. Sets those that have already changed with such a file back to their earlier
+/// release, and stores that record unless the run is a preview.
 ///
 /// # Errors
 /// Fails if git cannot compare the files, or the record cannot be stored.
@@ -137,8 +144,8 @@ pub(super) fn is_same(
     }
 }
 
-/// Gives another run to the services that use a file with which this one has just failed, or
-/// works again.
+/// Queues another run for the services that use a file with which this service has just failed, or
+/// with which it works again.
 pub fn tell_others(scope: RunScope<'_>, record: &Record) {
     if record.quarantine.is_empty() {
         return;

@@ -1,14 +1,21 @@
-//! Decides which commit the files that define a stack stay at, while one of its changes waits. Changes
-//! nothing.
+//! Decides at which commit the files that define a stack (compose files, `.env`) stay in the
+//! working tree while one of its changes waits. Changes nothing.
 //!
-//! `docker compose up -d` by hand starts whatever the working tree declares, so the compose file of a
-//! waiting major must not get there. But files stay back only in the simple case: as the complete set of
-//! one commit, in which nothing else has changed. An old file would take back a neighbour that has gone
-//! ahead, and would not fit the variables that another service has moved. Compose resolves the old files
-//! to tell which is the case, once for each target.
+//! `docker compose up -d` by hand starts whatever the working tree declares. If a commit gives `db`
+//! a major version that waits for approval, the new compose file must not get there, or a backup
+//! script could start that version. But files stay back only in the simple case: as the complete
+//! set of one commit, in which nothing else has changed. If the commit also changes `web`, which
+//! goes ahead, the old file would take `web` back. Old files would not fit a shared `.env` that
+//! another service has moved, either. In such cases all files of the stack follow git.
 //!
-//! After a rollback to a release that was made while a moved tag waited for approval, the compose file may be
-//! that from before the wait. The containers are right.
+//! `KeptFiles::choose` runs among the checks of a sync, before files move. For each stack, it has
+//! compose resolve the old files, and compares what they declare with the target commit. The record
+//! (the state file of the service) caches the old declarations, so compose runs once for each
+//! target. Only when each stack has its answer can the choice spread to stacks that share a file,
+//! and to new mounts.
+//!
+//! One limit: after a rollback to a release that was made while a moved tag waited for approval,
+//! the compose file may be that from before the wait. The containers are right.
 
 mod inactive;
 mod new_mounts;
@@ -38,7 +45,7 @@ use crate::sys::sha256::sha256;
 /// The choice for the stacks whose files are concerned by a wait.
 #[derive(Default)]
 pub struct KeptFiles {
-    /// By [`name_of`].
+    /// The older files of each such stack, and which version wins, by [`name_of`].
     pub stacks: BTreeMap<PathBuf, (StackFiles, Winner)>,
     /// The paths that follow git whatever waits, because the newer version has won.
     pub following: BTreeSet<String>,
@@ -49,12 +56,12 @@ pub struct KeptFiles {
 pub enum Winner {
     Older,
     Newer,
-    /// Nothing speaks for one, so the files move with the others of their service.
+    /// Nothing speaks for either version, so the files move with the others of their service.
     Either,
 }
 
 impl KeptFiles {
-    /// Decides for each stack.
+    /// Chooses between the older and the newer files for each stack that a wait concerns.
     pub fn choose(
         scope: RunScope<'_>,
         target: &Target,
@@ -72,6 +79,7 @@ impl KeptFiles {
             let winner = choice.winner(stack, &files)?;
             if winner == Winner::Newer && target.desired.changes != Changes::Observed {
                 kept.following.extend(stack.resolved.tracked.keys().cloned());
+                // The paths that the stacks no longer use follow git too.
                 kept.following.extend(&(&record.paths | &files.paths) - &target.stacks.paths());
             }
             kept.stacks.insert(name_of(stack), (files, winner));
@@ -82,6 +90,8 @@ impl KeptFiles {
                 kept.following.extend(new_mounts::of(scope, stack, record, &choice.unmoved));
             }
         }
+        // No path is forced to follow if another stack keeps it back, the release mounts it, or it
+        // has a wait of its own.
         let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
         staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         staying.extend(target.waiting.files().cloned());
@@ -89,7 +99,8 @@ impl KeptFiles {
         Ok(kept)
     }
 
-    /// Lets each stack follow git that shares a changed file with one which does.
+    /// Lets a stack follow git if it shares a changed file with a stack that follows git, since its
+    /// old set would be incomplete. That can spread from stack to stack, hence the repetition.
     fn follow_shared(&mut self, target: &Target) {
         for _ in 1..target.stacks.list.len() {
             let mut needed = BTreeSet::new();
@@ -116,7 +127,8 @@ impl KeptFiles {
         })
     }
 
-    /// Adjusts the files that are `moving` with their compose services to this choice.
+    /// Corrects the set of files that are `moving` with their compose services: the `following`
+    /// paths move in any case, and the files of a stack whose older version wins do not.
     pub fn adjust(&self, mut moving: Moving) -> Moving {
         if let Moving::AllBut(staying) = &mut moving {
             staying.retain(|path| !self.following.contains(path));
@@ -136,11 +148,14 @@ struct Choice<'a> {
     target: &'a Target,
     decision: &'a Decision,
     unmoved: Unmoved,
-    /// The compose services that stay on a release which git declares otherwise.
+    /// The compose services that stay on their release although git declares something else for
+    /// them.
     waiting: Keys,
 }
 
 impl Choice<'_> {
+    /// Returns true if a stack needs a choice: it has a waiting compose service, or its files may
+    /// be behind the target.
     fn concerns(&self, stack: &Stack) -> bool {
         let going_back = self.decision.going_back().cloned().collect();
         let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
@@ -150,10 +165,12 @@ impl Choice<'_> {
                 || may_be_behind && self.target.stacks.fallen_back.is_none())
     }
 
+    /// Chooses between the older `files` of a stack and those of the target.
     fn winner(&self, stack: &Stack, files: &StackFiles) -> Result<Winner, Problem> {
         let Choice { scope, target, decision, waiting, .. } = self;
         let Some(older) = &files.declares else {
-            // Without a set to go back to, the files that are left join those that have moved.
+            // What the older files declare is unknown, so there is no set to go back to. If some
+            // changed files have moved already, the rest join them.
             let mut moved = BTreeSet::from_iter(stack.resolved.tracked.keys().cloned());
             moved.retain(|path| !self.unmoved.touches(path));
             let has_begun = target.stacks.fallen_back.is_none()
@@ -165,6 +182,9 @@ impl Choice<'_> {
         let mut changed =
             older.iter().chain(&newer).filter(|one| !older.contains(one) || !newer.contains(one));
         let mounted = mounted_by_followers(target, &decision.on_release);
+        // The newer files are needed if they change a compose service that neither waits nor is
+        // only observed, if one that goes ahead mounts any of them, or if they change an inactive
+        // profile.
         let is_needed = changed
             .any(|it| !waiting.contains(&it.key) && !is_observed(target, &it.key))
             || mounted.iter().any(|path| overlaps(&files.paths, path))
@@ -183,14 +203,17 @@ impl Choice<'_> {
         )
     }
 
-    /// Returns true if an inactive compose service has got more than an image that is held back.
+    /// Returns true if the target changes a compose service of an inactive profile, which
+    /// `docker compose run` reads from the working tree. A job that only gets the image of a
+    /// waiting compose service does not count, and nothing counts while the whole service waits.
     fn has_inactive_change(&self, files: &StackFiles) -> bool {
         let held = self.waiting.iter().filter_map(|key| self.target.desired.service(key));
         let held = Vec::from_iter(held.map(|it| InactiveChange::Image(it.image.clone())));
         !self.decision.holds_everything() && files.inactive.iter().any(|it| !held.contains(it))
     }
 
-    /// Returns true if one of the files has moved, and cannot come back because another service uses it.
+    /// Returns true if one of the older `files` has moved to the target, and cannot come back
+    /// because another service uses it.
     fn is_incomplete(&self, files: &StackFiles) -> bool {
         let ownership = self.scope.cx.worktree.ownership();
         let mut moved = files.paths.iter().filter(|path| !self.unmoved.touches(path));
@@ -198,7 +221,8 @@ impl Choice<'_> {
     }
 }
 
-/// Returns true if one of the files has moved that the last run has kept back.
+/// Returns true if a file that the last run kept back has moved since, as by the run of another
+/// service. The old set is then incomplete, and the choice has to be made again.
 pub fn is_torn_apart(
     scope: RunScope<'_>,
     target: &Target,
@@ -222,19 +246,22 @@ pub fn kept_by_last_run<'r>(target: &Target, record: &'r Record) -> Vec<&'r Stri
     paths
 }
 
-/// Returns true if a stack declares one of these compose services, or may have.
+/// Returns true if a stack declares one of the `keys`. A compose service that git has removed
+/// counts for every stack of its project, since any of them may have declared it.
 pub fn has_any_of(target: &Target, stack: &Stack, keys: &Keys) -> bool {
     let mut own = keys.iter().filter(|key| key.project == stack.project());
     own.any(|key| stack.model().service(&key.service).is_some() || !target.stacks.declares_in(key))
 }
 
-/// Returns false for a stack that has left git, and for renew's own: a person updates that from the
-/// working tree.
+/// Returns true if the files of a stack may ever stay back. They may not for a stack that has left
+/// git, nor for the stack that runs renew: a person updates that from the working tree.
 pub fn may_stay(stack: &Stack) -> bool {
     !stack.resolved.services.is_empty() && !stack.runs_renew()
 }
 
-/// The files that a stack had before the target.
+/// Describes the files that a stack had before the target: their commit, what they declare, and in
+/// which paths the target differs. The entry in the record is reused while the inputs of the target
+/// are the same, or the target does not resolve.
 pub fn older_files(
     scope: RunScope<'_>,
     target: &Target,
@@ -274,7 +301,7 @@ pub fn older_files(
     Ok(files)
 }
 
-/// The entry for a stack whose files are those of the target.
+/// The entry of the record for a stack whose files are those of the target.
 pub fn at_target(scope: RunScope<'_>, stack: &Stack, record: &Record) -> StackFiles {
     StackFiles {
         commit: scope.cx.target.id.clone(),
@@ -291,19 +318,21 @@ pub fn recorded<'r>(stack: &Stack, record: &'r Record) -> Option<&'r StackFiles>
     record.pending.files.get(&name_of(stack)).filter(|files| files.release <= record.release)
 }
 
-/// The first compose file of a stack.
+/// The key of a stack in the record, which is its first compose file.
 pub fn name_of(stack: &Stack) -> PathBuf {
     stack.spec.files.first().cloned().unwrap_or_default()
 }
 
-/// Returns true if renew leaves a compose service to a person.
+/// Returns true if a compose service has `mode: "observe"`, so that renew leaves it to a person.
 pub fn is_observed(target: &Target, key: &ServiceKey) -> bool {
     target.desired.service(key).is_some_and(|declared| declared.policy.changes == Changes::Observed)
 }
 
+/// A hash of the inputs of a stack in the target. A cached entry is valid while it is the same.
 fn inputs_of(stack: &Stack) -> String {
     let Resolved { sources, compose_version, .. } = &stack.resolved;
-    // The entry of an earlier renew says nothing about inactive compose services.
+    // An entry that an earlier version of renew wrote says nothing about inactive compose services.
+    // The suffix makes such an entry stale for a stack that has any.
     let profiles = if inactive::names(&stack.resolved).next().is_some() { " *" } else { "" };
     sha256(&format!(
         "{} {} {compose_version}{profiles}",
@@ -312,7 +341,7 @@ fn inputs_of(stack: &Stack) -> String {
     ))
 }
 
-/// Resolves a stack at a commit, if git still has that.
+/// Has compose resolve a stack at a commit. Returns `None` if git no longer has that commit.
 fn resolve(
     scope: RunScope<'_>,
     target: &Target,
@@ -342,8 +371,8 @@ fn declarations(model: Model<'_>) -> Vec<Declaration> {
     services.collect()
 }
 
-/// The files that define a stack at an older `commit`, and that the target has otherwise: what compose
-/// reads, encrypted files, and the mounts that the target drops.
+/// The files that define a stack at an older `commit`, and that differ in the target. Those are the
+/// files that compose reads, encrypted files, and the mounts that the target drops.
 fn differing_paths(
     scope: RunScope<'_>,
     commit: &str,
@@ -365,8 +394,9 @@ fn differing_paths(
         };
         paths.extend(differs.then_some(path));
     }
-    // Compose reads a new `.env` although the old files do not name it. A formerly tracked file that git tracks again is
-    // one that they do name.
+    // Two kinds of file that only the target tracks must stay back too. Compose reads a new `.env`
+    // although the old files do not name it. And a formerly tracked file that git tracks again is
+    // one that the old files do name.
     let appearing = newer.tracked.keys().filter(|path| !older.tracked.contains_key(*path));
     paths.extend(
         appearing
@@ -376,7 +406,8 @@ fn differing_paths(
     Ok(paths)
 }
 
-/// The mounted paths of the compose services that are not `left` on the release.
+/// The paths that are mounted by compose services which follow git and are not `left` on the
+/// release.
 fn mounted_by_followers(target: &Target, left: &Keys) -> BTreeSet<String> {
     let followers =
         target.desired.services().filter(|(key, _)| !left.contains(key) && target.follows_git(key));

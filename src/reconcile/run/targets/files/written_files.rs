@@ -1,5 +1,7 @@
-//! The written files of a service for which git has other content, and the consent to replace one. Changes
-//! nothing.
+//! Finds the *written files* that a commit would overwrite. A written file is tracked by git, but
+//! was changed on the host in a writable mount, like an `acme.json` in which a proxy stores its
+//! certificates. It counts as data, so git's new content replaces it only after a person has
+//! consented. Changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +12,9 @@ use crate::reconcile::run::targets::Target;
 use crate::stacks::source::tree_diff::written::Conflict;
 use crate::stacks::source::unmoved::Unmoved;
 
-/// Lists them, accepted or not. Nobody is asked about a file that has no user, or whose users all stay as they
-/// are because they were rolled back or are only observed.
+/// Lists the written files for which git has other content, accepted or not. Nobody is asked about
+/// a file that no compose service mounts, or whose users all stay as they are because they were
+/// rolled back or are only observed.
 pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
     let stays = |key: &ServiceKey| target.restores(key) || stack_files::is_observed(target, key);
     let mut conflicts = scope.cx.worktree.diff().conflicts(scope.name());
@@ -19,7 +22,7 @@ pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
     conflicts
 }
 
-/// The same as dangers, which `renew accept` and a commit can consent to.
+/// The `conflicts` as refusals, which `renew accept` or a commit can accept.
 pub fn dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
     let mut found = Vec::new();
     for Conflict { path, fingerprint } in conflicts(scope, target) {

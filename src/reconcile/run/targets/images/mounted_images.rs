@@ -1,5 +1,7 @@
-//! Writes the ids of the images that a compose service mounts into its definition. Another image under
-//! the same name is then drift, and is recorded, rolled back and quarantined like any other.
+//! Writes the ids of the images that a compose service mounts as volumes into its definition. The
+//! compose file has only their names, so a new image under the same name would go unnoticed. With
+//! the id in the definition it is drift, and is recorded, rolled back and quarantined like any
+//! other change. This runs when the stacks are resolved, and with each observation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +32,8 @@ impl Target {
     }
 }
 
-/// Enters the ids, and returns true if one has changed. Until the `images` are observed, one that renew
-/// builds counts as the image that has its name.
+/// Enters the ids into the models of `stacks`, and returns true if one has changed. Until the
+/// `images` are observed, an image that renew builds counts as the local image of that name.
 pub fn enter(
     scope: RunScope<'_>,
     stacks: &mut Stacks,
@@ -76,7 +78,8 @@ pub fn enter(
     Ok(!changed.is_empty())
 }
 
-/// The id that a mount of `reference` is to have. It stays as it `was` if the image is equal or missing.
+/// The id that a mount of `reference` is to have. The id stays as it `was` if the present image is
+/// missing, or shares a manifest with the old one.
 fn wanted(
     clients: &Clients<'_>,
     reference: &str,

@@ -1,5 +1,10 @@
-//! Holds moved tags back while the engine may start no container at all. Each would cost a stack that
-//! still runs, and none can be the fix. Changes no container.
+//! Holds moved tags back while the engine may be unable to start any container. Changes no
+//! container.
+//!
+//! If neither the new nor the old version of a compose service starts, the host itself may be
+//! broken. Each further update would then replace a running container by one that cannot start, and
+//! no moved tag can be the fix. So the outage is noted for all services, and their moved tags wait
+//! until some container has started, or the note has expired.
 
 use chrono::{DateTime, Utc};
 
@@ -43,8 +48,8 @@ pub fn begin(scope: RunScope<'_>, key: &ServiceKey) -> Result<(), Problem> {
     StartOutage::new(first, scope.now()).store(&scope.cx.state)
 }
 
-/// Returns true if a container has started since the outage began. The engine soon forgets one that has ended
-/// again, so the file is then removed.
+/// Returns true if a container has started since the outage began. The note of the outage is then
+/// cleared, because the engine soon forgets the start of a container that has ended again.
 fn has_ended(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
     if !has_started_any(scope, since)? {
         return Ok(false);
@@ -69,7 +74,9 @@ fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Pr
     Ok(has_start_event(engine, since, now)?)
 }
 
-/// The part of a compose service that a moved tag would change, unless that change has begun or failed.
+/// What has to wait if the tag of a compose service has moved: its image, or all of it for a build
+/// whose base images have moved. Returns `None` if no tag has moved, or the change has already
+/// begun or failed.
 fn moved_tag(at: &Versions<'_>, key: ServiceKey, declared: &DesiredService) -> Option<Waiter> {
     let record = &at.observation.record;
     let past = record.service(&key).filter(|past| past.image == declared.image)?;

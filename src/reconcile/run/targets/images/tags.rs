@@ -1,4 +1,9 @@
-//! Decides where the local tags of a service belong: on the effective image. Changes nothing.
+//! Decides to which image each local tag of a service has to point. Changes nothing: `change::tags`
+//! makes the moves.
+//!
+//! `docker compose up -d` by hand starts whatever `db:latest` names. So that tag stays on the image
+//! of the release (the last verified version) while a newer image waits, moves forward when the
+//! change begins, and goes back in a rollback.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +28,7 @@ pub struct TagMove {
 pub enum MoveKind {
     /// To an image that renew has built, new or old.
     Built,
-    /// To a pulled image that waits for it.
+    /// To a pulled image that does not have the tag yet.
     Forward,
     /// Back to the pulled image of the release.
     Back,
@@ -71,8 +76,8 @@ pub fn moves(
     Ok(moves)
 }
 
-/// The tags that the `actions` create containers from, and that already had a newer image than the release when
-/// they were planned. Each comes with the id of that image.
+/// The tags that somebody else had already moved past the release's image when the `actions` were
+/// planned, and from which these create containers. Each comes with the id of its newer image.
 pub fn moved_by_others<'o>(
     observation: &'o Observation,
     actions: &[Action],
@@ -90,8 +95,8 @@ pub fn moved_by_others<'o>(
     tags
 }
 
-/// The id of the release's image, by each reference whose compose services all wait. If one of them goes
-/// ahead, the newer image wins.
+/// The tags that are to stay on the image of the release, each with the id of that image. A tag
+/// stays only if all its compose services wait: if one of them goes ahead, the newer image wins.
 fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
     let keeping = BTreeSet::from_iter(target.decision.deferred_images().map(|(key, _)| key));
     let mut staying = BTreeMap::new();
@@ -125,7 +130,8 @@ fn creates_from(action: &Action, reference: &str, image: &ImageFact) -> bool {
         && image.pinned_for(&action.key()).is_none()
 }
 
-/// Returns true if no compose service of a reference has another `image`, so that its tag changes nothing.
+/// Returns true if all compose services that use `reference` have this `image` already, so that
+/// moving the tag to it changes nothing.
 fn is_effective(
     target: &Target,
     observation: &Observation,

@@ -1,4 +1,6 @@
-//! Leaves moved tags out of an observation if the run does not pull or deploy them. Changes nothing.
+//! Hides moved tags from the planner if the run does not pull or deploy their new images. If the
+//! pull of a newer `web:latest` fails, the observation is edited to show the present image, so that
+//! a new setting for `web` can still be deployed. Changes no container.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +13,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 /// Has the compose services of the `unpulled` references keep their images. A rollback does so for
-/// all references: a newer image in a registry must not lift the quarantine that it goes by.
+/// all references: it follows from a quarantine, which a newer image in a registry would lift.
 pub fn keep_images(
     scope: RunScope<'_>,
     desired: &Desired,

@@ -1,5 +1,6 @@
-//! Compares the compose services of inactive profiles between two commits. No container of renew shows
-//! their changes, but `docker compose run` reads them from the working tree.
+//! Compares the compose services of inactive profiles between two commits. renew runs no container
+//! for them, but `docker compose run` reads them from the working tree. So a change to such a job
+//! is a reason not to keep the old compose file back while another change waits.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ pub fn names(resolved: &Resolved) -> impl Iterator<Item = &String> {
     resolved.services.iter().filter(|name| Model::new(&resolved.model).service(name).is_none())
 }
 
-/// Finds their changes from an `older` commit to the target. What compose cannot resolve counts as one.
+/// Finds how the inactive compose services change from an `older` commit to the target.
+/// `resolve_both` resolves a stack at both commits. If that fails, a change is assumed.
 pub fn changes(
     stack: &Stack,
     older: &Resolved,

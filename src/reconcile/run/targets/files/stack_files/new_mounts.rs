@@ -1,5 +1,6 @@
-//! Finds the mounts that follow their compose file, although their change waits. If they were missing,
-//! compose by hand would make empty folders in their place.
+//! Finds the new mounted files that have to move into the working tree together with their compose
+//! file, although the change that mounts them waits. If the compose file named a missing
+//! `./nginx.conf`, `docker compose up` by hand would make an empty folder in its place.
 
 use std::collections::BTreeSet;
 use std::path::Path;
