@@ -1,6 +1,15 @@
-//! One run of one service. [`reconcile`] names its steps in order, and each phase has a folder. A run
-//! is level-triggered: repeated, it does nothing. A step may fail if the engine does not answer, the
-//! record cannot be stored, or renew is asked to stop; a function lists only its other errors.
+//! One *run* of one service (an entry of renew.json): it compares the containers with the newest
+//! commit, replaces those that differ, verifies the new ones, and rolls back if they fail.
+//! [`reconcile`] names the steps in order, and each phase has a folder. A run is level-triggered:
+//! repeated, it does nothing.
+//!
+//! A run is a state machine, so that it needs no thread while it waits, as for a pull or a health
+//! check. Its caller gives it turns through `Run::take_turn`. A rollback, and healing during a
+//! build, are inner runs of the same machine. The *record* is the state file of the service, and a
+//! *pass* is one fetch followed by a run of each chosen service.
+//!
+//! A step may fail if the engine does not answer, the record cannot be stored, or renew is asked to
+//! stop; a function lists only its other errors.
 
 mod admit;
 mod applied;
@@ -192,7 +201,8 @@ pub struct Run {
 
 /// A run that has the lock of its service.
 struct Locked {
-    /// The clients have it during a turn. It is dropped before the lock.
+    /// Publishes what the run is doing. It is lent to the clients during a turn, and is dropped
+    /// before the lock.
     tracker: Option<Tracker>,
     lock: ServiceLock,
     began: DateTime<Utc>,
@@ -208,8 +218,8 @@ impl Run {
         Run { chosen_at: Some(chosen_at), ..Run::default() }
     }
 
-    /// Works until the run ends or has to wait. The report is free of secrets. There is none
-    /// if the pass has to be repeated with fresher facts.
+    /// Works until the run ends or has to wait. The report is free of secrets. Returns no report if
+    /// the pass has to be repeated with fresher facts.
     ///
     /// # Errors
     /// Returns the time of its next turn.
@@ -220,7 +230,8 @@ impl Run {
     ) -> Result<Option<ServiceReport>, Wakeup> {
         let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
         let done = match (self.lock_and_advance(cx, service), cx.clients.round.needed()) {
-            // A run on shared facts may start no git or compose. If it tried to, its result is void.
+            // A run that relies on what another pass has read may start neither git nor compose. If
+            // it tried to, its result is void.
             (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
             (done, _) => done,
         };
@@ -316,7 +327,9 @@ fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> 
         && commits::head(&cx.state).is_some_and(|(newest, _)| newest != cx.target.id)
 }
 
-/// Takes the lock of a service. Only a partner in a handover waits for it, and a run that is told to.
+/// Takes the lock of a service. If another run has it, this run is skipped. It waits first only if
+/// it is told to, or has a partner in a handover (another service with which it exchanges a port, a
+/// name or data).
 fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resumable<ServiceLock> {
     let name = service.name.as_str();
     match cx.state.lock(name) {

@@ -1,4 +1,6 @@
-//! The effects of a run so far, and their verdicts.
+//! What a run has done so far, and the verdicts (the results of verification) on it. The steps fill
+//! `Applied` as they go. The decision about a rollback, the new record and the report are made from
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,9 +28,10 @@ use crate::state::record::consent::ConsentRequest;
 pub struct Applied {
     /// The commit of the release before the run; empty before the first.
     pub previous_commit: String,
-    /// The `x-renew` that the run before went by.
+    /// The `x-renew` settings that the previous run went by.
     pub earlier_settings: Vec<Block>,
-    /// What that run has offered a commit to accept.
+    /// The refused changes for which the previous run has offered an ID, with which a commit can
+    /// accept them.
     pub(crate) earlier_request: Option<ConsentRequest>,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
@@ -36,26 +39,28 @@ pub struct Applied {
     pub tried: Vec<Action>,
     /// The changes that somebody has made by hand, and that this run judges.
     pub by_hand: Vec<Action>,
-    /// The same for those that an earlier run has made.
+    /// The changes that an earlier run has made without reaching a verdict, and that this run
+    /// judges.
     pub resumed: Vec<Action>,
     /// Actions that were left for a later run, because something failed or is undecided.
     pub postponed: Vec<Action>,
-    /// The compose services that a veto has kept from changing, also by way of another or of a file.
+    /// The compose services that a check has kept from changing, directly or by way of another
+    /// compose service or a file.
     pub blocked: Blocked,
     /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     pub script_agreed: bool,
     /// The containers that were stopped for the snapshot, in that order.
     pub stopped: Vec<Container>,
-    /// The ties to data that was copied or restored, and the containers that stopped for that, with the
-    /// addresses that the proxies know.
+    /// Who uses the data of a snapshot or a restore, and the containers that stopped for it. The
+    /// containers have their old addresses, which are those that the proxies know.
     pub vacated: Option<(DataTies, Vec<Container>)>,
-    /// The reason why the data of a failed change stays.
+    /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,
     /// Files that are not as the target has them after the move.
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
-    /// The slot that a preview has looked at in place of taking it.
+    /// What a preview has found out about the slot of the lease, which it does not take.
     pub slot: Option<SlotForecast>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
@@ -71,7 +76,7 @@ pub struct Applied {
     pub skipped_rollbacks: BTreeMap<ServiceKey, String>,
     /// The compose services whose change stays open, so that the next run judges it.
     pub open: BTreeSet<ServiceKey>,
-    /// Those of them whose work no longer excuses them, each with its problem.
+    /// The open changes that are no longer excused by being visibly at work, each with its problem.
     pub stalled: BTreeMap<ServiceKey, Problem>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
@@ -115,7 +120,8 @@ impl Applied {
         }
     }
 
-    /// Takes the actions that wait for an open change out of those that were tried.
+    /// While a change stays open, moves the actions without a verdict from `tried` to `postponed`,
+    /// since they wait for that change. Removals stay in `tried`.
     pub fn postpone_unreached(&mut self) {
         let unreached = self.tried.extract_if(.., |action| {
             !self.open.is_empty()

@@ -1,5 +1,9 @@
-//! The back-off for pulls, builds and compose services that fail again and again. Another target is tried
-//! at once, and a rollback never waits. Changes no container.
+//! The back-off: a growing delay before renew repeats a pull, a build or a start that fails again
+//! and again. Without it, every run would repeat the same costly failure. Changes no container.
+//!
+//! `after_run` computes the delays for the record, and later runs obey them through
+//! `skipped_images` and `veto`. A delay belongs to one exact version, so another definition or
+//! image is tried at once. A rollback never waits.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +31,7 @@ const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
 pub struct SkippedImages {
     /// All of them, each with its latest problem.
     pub all: UnavailableImages,
-    /// The images among them of which the registry has said nothing new.
+    /// Those among them for which the registry gives no other cause than before.
     pub in_backoff: UnavailableImages,
 }
 
@@ -163,8 +167,9 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
     Delays(delays)
 }
 
-/// Finds a cheap sign that the cause of a failed pull is gone. A registry that lists the image and
-/// yet does not deliver it gives none: only another pull can tell.
+/// Chooses a cheap sign by which a later run can tell that the cause of a failed pull is gone: more
+/// free space, or the registry listing the image. There is no such sign if the registry lists the
+/// image and yet does not deliver it: only another pull can tell.
 fn awaited(clients: &Clients<'_>, image: &str, problem: &Problem) -> Option<Awaited> {
     if problem.cause == Cause::DiskFull {
         // A tenth more, so that the usual coming and going of files does not count.
@@ -224,8 +229,9 @@ fn counts_as_try(action: &Action, observation: &Observation) -> bool {
     (action.makes() || action.starts_again()) && !follows
 }
 
-/// The key of an image's build, or else the digest that the registry has; empty if it is unknown.
-/// For a `cause` that another `platform:` can mend, the platforms count too.
+/// The version of an image to which its back-off applies: the key of its build, or else the digest
+/// that the registry has; empty if it is unknown. For a `cause` that another `platform:` can mend,
+/// the platforms count too.
 fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
     let digest = plan.observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
     let build = build_of(image, &plan.observation).map(|build| build.key.clone());

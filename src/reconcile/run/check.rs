@@ -1,4 +1,6 @@
-//! The checks that a plan has to pass, and the kinds of run to which each applies. Pure.
+//! The checks that a plan has to pass before any container stops, and the kinds of run to which
+//! each applies. A sync and `renew plan` go through this one list, so that they check in the same
+//! order. `admit` carries the checks out. Pure.
 
 use super::scope::RunKind::{self, *};
 use Check::*;
@@ -46,7 +48,8 @@ impl Check {
                 Sync | Plan | PushPlan | HealDuringBuild => true,
                 Rollback | RollbackDuringBuild => false,
             },
-            // A sync without a slot is repeated by itself, but a push ends at that host.
+            // A sync that gets no slot of the lease is repeated by itself. A push ends at that
+            // host, so only the plan of a push looks at the lease.
             Lease => match kind {
                 Sync | PushPlan | HealDuringBuild => true,
                 Plan | Rollback | RollbackDuringBuild => false,

@@ -1,5 +1,8 @@
-//! Tells a change from healing by comparing the target with the current release. Only a change can
-//! be rolled back or make a new release. Changes nothing.
+//! Tells a change from healing by comparing the target with the current release, the version that
+//! was last deployed and verified. Changes nothing.
+//!
+//! Both may create a container: a lost `web` that comes back as it was is healed, but one that
+//! comes back with a new image is changed. Only a change can be rolled back or make a new release.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +62,8 @@ impl<'a> Comparison<'a> {
         Some(self.goal(&key, Some(action))?.runs_as(&current))
     }
 
-    /// The record that a compose service was to get, with the image that it got or would have got.
+    /// The version that a compose service was to get, in the form of a record entry, with the image
+    /// that it got or would have got.
     pub fn goal(&self, key: &ServiceKey, tried: Option<&Action>) -> Option<ServiceRecord> {
         let Target { stacks, desired, .. } = self.target;
         let declared = desired.service(key)?;

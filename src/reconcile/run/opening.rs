@@ -1,5 +1,21 @@
-//! The steps with which a sync and a preview both begin, up to the first plan. They change no container,
-//! and store something only if the run has the lock.
+//! The steps with which a sync and a preview (`renew plan`) both begin, up to the first plan. They
+//! change no container, and store something only if the run has the lock.
+//!
+//! The *record*, which is the state file of the service, may be out of date when a run begins.
+//! Suppose that the last run deployed a new `web`, which has crashed since. A plan from the record
+//! as it is would only restart the bad version. So `open` works in this order:
+//!
+//! - It first takes in whatever can change the release to plan from: a replaced stack that has to
+//!   run again because its successor failed, a pending `renew rollback`, and a failure on probation
+//!   (the minutes after a change in which it is still rolled back).
+//! - It drafts a plan: it resolves the stacks, observes the containers and asks the planner.
+//! - Some facts show only in a draft, and make that draft stale: cached secrets that are about to
+//!   matter, a version that somebody has started by hand, and a commit that accepts a refused
+//!   change. After each of them the work is repeated once.
+//! - It notes what the health checks show while the old containers still exist, as the baseline
+//!   against which the new ones are judged.
+//! - It asks the quorum gate (whether enough peers are healthy for a container to stop) last, so
+//!   that the peers are asked only about the final draft.
 
 use std::sync::Arc;
 
@@ -29,6 +45,7 @@ pub struct Opening {
 }
 
 /// Brings the record up to date with what has happened since the last run, and plans from there.
+/// `predict_run` gives a dry run of another service.
 pub fn open(
     scope: RunScope<'_>,
     record: &mut Record,
@@ -37,6 +54,7 @@ pub fn open(
     succession::review(scope, record, predict_run)?;
     ordered::rehearse(scope, record)?;
     let skipped_rollbacks = probation::review(scope, record)?;
+    // The steps below overwrite both in the record, so their earlier values are saved here.
     let earlier_settings = record.settings.latest.clone();
     let earlier_request = record.pending.consent.request.clone();
 
@@ -55,7 +73,8 @@ pub fn open(
     Ok(opening)
 }
 
-/// Resolves, observes and plans.
+/// Resolves, observes and plans, without asking the gate. An inner run (a rollback, or healing
+/// during a build) leaves secrets and changes by hand to the run that started it.
 fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let mut observed_target = ObservedTarget::take(scope, record)?;
     if !scope.is_inner()
@@ -72,7 +91,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
             record,
         )?
     {
-        // What has waited for those versions need not wait any longer.
+        // Those versions run already, so the changes that waited for them need not wait any longer.
+        // The waits are part of the target, which is therefore made again.
         observed_target = ObservedTarget::take(scope, record)?;
     }
     let ObservedTarget { target, observation, report } = observed_target;
@@ -89,7 +109,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     Ok(Opening { plan, applied, report })
 }
 
-/// Enters what the health checks show, before any container is replaced.
+/// Enters into the record which health checks pass and which fail, before any container is
+/// replaced. The observation has its own copy of the record, which gets the same.
 fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> Result<(), Problem> {
     let Plan { observation, actions, .. } = plan;
     let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
@@ -99,7 +120,7 @@ fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> R
     Ok(())
 }
 
-/// A target, with what runs in its place.
+/// The state to reach, the containers and images that exist, and the report begun for them.
 struct ObservedTarget {
     target: Target,
     observation: Observation,
@@ -116,8 +137,12 @@ impl ObservedTarget {
         Ok(ObservedTarget { target, observation, report })
     }
 
-    /// Returns true if output that the daemon may have kept would give containers other values than they
-    /// have, or would decide about an approval.
+    /// Returns true if the run must not rely on cached secrets.
+    ///
+    /// With `env_check_every`, the daemon reuses the output of `env_command`, which may be out of
+    /// date. That is good enough to find that nothing has changed. Fresh output is needed before
+    /// new containers get other values than the present ones have, and before the state of
+    /// approvals changes.
     fn hangs_on_secrets(&self, record: &Record) -> bool {
         let ObservedTarget { target, observation, .. } = self;
         if target.service.env_check_every.is_zero() {
@@ -136,7 +161,8 @@ impl ObservedTarget {
     }
 }
 
-/// Enters an attempt for each version that somebody has started by hand. Returns true if there is one.
+/// Enters an attempt (the note of a change that is not verified yet) for each version that somebody
+/// has started by hand, so that this run verifies it. Returns true if there is any.
 fn adopt_changes_by_hand(
     scope: RunScope<'_>,
     target: &Target,

@@ -1,4 +1,6 @@
-//! The run of a paused service. It observes, pulls, moves, heals and records nothing.
+//! What takes the place of a run while an operator has paused the service: a report that says so. A
+//! paused service is not observed, pulled for or healed, its files do not move, and nothing is
+//! recorded. Both a sync and `renew plan` ask here first.
 
 use chrono::Local;
 
@@ -45,8 +47,8 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
     Ok(Some(report))
 }
 
-/// The pause that holds a service, with the name under which it was made. A renamed folder waits for that
-/// of its old name, because it would replace those containers.
+/// The pause that applies to a service, with the name under which it was made. A service whose
+/// folder was renamed obeys the pause of its old name, because it would replace those containers.
 fn pause_of(cx: &Context<'_>, service: &Service) -> Result<Option<(String, Pause)>, Problem> {
     let moved = service.discovered.iter().flat_map(|stack| &stack.moved);
     let former = moved.map(|from| name_of(&from.folder));

@@ -1,5 +1,11 @@
-//! The plan of a run: the planner's actions for a target and an observation, as far as the quorum
-//! gate allows them. Changes nothing.
+//! The plan of a run: one action for each compose service, with the facts behind it. Changes
+//! nothing.
+//!
+//! The planner derives the actions from the target (the state to reach) and an observation of the
+//! containers. The quorum gate then refuses those that would leave too few healthy peers. A plan is
+//! revised during the run: a pull brings a new image, a check adds a *veto* (a reason not to take
+//! an action), or a compose service begins to wait. Actions that were already tried stay as they
+//! are.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,35 +54,38 @@ pub struct Plan {
     gate: GateMemory,
     /// The reasons for which actions are not taken.
     pub vetoes: Vetoes,
-    /// The handovers between the actions, once they are admitted.
+    /// The handovers, in which one container passes a port, a name or data to another. They are
+    /// known once the plan has passed its checks.
     pub turns: Vec<Turn>,
-    /// The new compose services of other services that take over, if this one leaves.
+    /// If this service leaves git: the new compose services of other services that take its place.
     pub(crate) successors: Vec<Successor>,
     /// The files of the compose services that followed git when the plan was admitted.
     pub moving: Moving,
-    /// The files that define its stacks, where a change waits.
+    /// Whether the compose files of a stack with a waiting change stay back or follow git.
     pub stack_files: KeptFiles,
     /// The references that the run has tried to pull.
     pub pulled: BTreeSet<String>,
-    /// The prospect of a snapshot.
+    /// What is known about the snapshot that the change may need.
     pub snapshot: SnapshotProspect,
 }
 
 /// The facts about a snapshot that a run finds once.
 pub struct SnapshotProspect {
-    /// True if a change of an image needs one.
+    /// True if this run takes a snapshot before it changes an image.
     pub is_wanted: bool,
-    /// The owners and clients of data on which a change has begun. They keep the snapshot that it has.
+    /// The writers and clients of data on which an earlier run has begun a change. They keep the
+    /// snapshot that was taken before that change.
     pub copied: Keys,
     /// True if the service has no release yet. Its start does not wait for a snapshot.
     pub is_first_start: bool,
     /// The compose services to which an earlier run has begun to give another image.
     pub begun: BTreeSet<ServiceKey>,
-    /// The listed data and the ties to it, or the obstacle to finding them.
+    /// The data that the setting `snapshot` lists and who uses it, or the problem in finding that
+    /// out.
     pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
-    /// The extent or the obstacle of a snapshot, by the folders that it is of.
+    /// For each set of folders, the extent of its snapshot, or the problem that prevents it.
     pub scans: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<DataScan, Problem>>>,
-    /// The compose services that stop for it, once that is certain.
+    /// The compose services that stop for the snapshot, once that is certain.
     pub stopping: Keys,
 }
 
@@ -93,7 +102,8 @@ impl SnapshotProspect {
         {
             let mut users: Keys = copy.writers.iter().map(|(key, _)| key.clone()).collect();
             if users.is_empty() {
-                // An earlier renew copied all listed data at once.
+                // An earlier version of renew took one snapshot of all listed data, and noted no
+                // writers.
                 users = record.services().map(|(key, _)| key).chain(open.clone()).collect();
             }
             if !users.is_disjoint(&open) {
@@ -207,7 +217,8 @@ impl Plan {
         Ok(Members { engine, keys, stacks, desired, observation: &self.observation })
     }
 
-    /// The running containers of some compose services that renew may stop, clients before owners.
+    /// The running containers that renew may stop among `keys` and those that share their
+    /// namespaces. Clients come before the owners of their data.
     pub fn to_stop(&self, scope: RunScope<'_>, ties: &DataTies, keys: &Keys) -> Vec<Container> {
         let mut found = Vec::new();
         for key in ties.in_order(&ties.with_sidecars(keys)).iter().rev().flatten() {
@@ -304,7 +315,8 @@ impl Plan {
         actions.iter().filter(|it| self.vetoes.about(it).is_some()).map(Action::key).collect()
     }
 
-    /// Finds the `actions` whose containers would get ciphertext, or a blank that is new to them.
+    /// Finds the `actions` whose containers would get ciphertext, or a blank value that they did
+    /// not have before.
     pub fn bad_values(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Blocked, Problem> {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
         values::blocked(scope.cx.clients, stacks, desired, &self.observation, actions)
@@ -320,7 +332,8 @@ impl Plan {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = target.stacks.dependencies();
         let mut checks = record.pending.baseline.checks.clone();
-        // A rollback only has to bring back what there was.
+        // A health check that was failing before stays waived only if nothing needs it to pass, or
+        // if the compose service goes back: a rollback only has to bring back what there was.
         checks.failing.retain(|check| {
             target.restores(&check.key)
                 || needed_by(scope.service, &target.stacks, &check.key).is_none()
@@ -361,7 +374,8 @@ fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Ve
     actions
 }
 
-/// Refuses the start of a `new` name if the removal of the `old` one is refused.
+/// For a renamed compose service, refuses the start of the `new` name if the removal of the `old`
+/// one is refused. Otherwise both would run.
 fn refuse_with(actions: &mut [Action], old: &ServiceKey, new: &ServiceKey) {
     let refused = actions.iter().find(|it| it.belongs_to(old) && it.reason == Reason::Refused);
     let Some(gist) = refused.map(|removal| removal.gist.clone()) else { return };

@@ -1,5 +1,10 @@
-//! Finds the ports that the containers of a run owe, and those that its release is to remember.
-//! Changes nothing.
+//! Supplies the facts for `verify.ports`. Changes nothing.
+//!
+//! If the release (the last verified version) of `web` listened on port 80, a new `web` *owes* that
+//! port: it is not good just because its process runs. `Ports::owed` finds the owed ports before a
+//! change, while the old container can still be seen. `Ports::remember` enters the present ports
+//! into the record at the end of a run, for the next change. *Routes* are the ports that the
+//! compose file names.
 
 use std::collections::BTreeMap;
 
@@ -50,8 +55,9 @@ impl Ports<'_> {
         Ok(all)
     }
 
-    /// Enters the ports into a `new` record. A program may open some long after its start, so each run of
-    /// the probation looks again until all named ports are known. Returns notes on what was `owed` in vain.
+    /// Enters the ports on which the containers listen into a `new` record. A program may open some
+    /// long after its start, so each run during the probation polls again until all named ports are
+    /// known. Returns notes on `owed` ports that were not checked or were given up.
     pub fn remember(
         &self,
         new: &mut Record,
@@ -107,8 +113,9 @@ impl Ports<'_> {
             && self.observation.ids_of(key).is_subset(&release.containers)
     }
 
-    /// The ports of a release. Its running container knows better than the record, unless that has stopped
-    /// serving. Any container will do for a record without ports, but for one that is not verified.
+    /// The ports on which a release listens. Its running container knows better than the record,
+    /// unless that container has stopped serving. If the record has no ports, any container will
+    /// do, except one that is not verified yet or is being rolled back.
     fn listened(
         &self,
         key: &ServiceKey,

@@ -1,4 +1,7 @@
-//! The dry run behind `renew plan`: the steps of a run up to the admit step. Changes nothing.
+//! The dry run behind `renew plan`. It takes the same steps as a sync up to and including the
+//! checks, but assumes that builds and pulls succeed, and changes nothing. A sync uses it too, to
+//! predict what the run of another service will do, as when one is to take over a port from the
+//! other.
 
 use std::sync::Arc;
 
@@ -120,7 +123,8 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     Ok((report, plan.target.effective_stacks().list.clone()))
 }
 
-/// No step of a preview waits.
+/// Turns a halt into a problem. No step of a preview waits, so anything but a failure counts as an
+/// interruption.
 fn problem_of(halt: Halt) -> Problem {
     match halt {
         Halt::Failed(problem) => problem,
@@ -128,8 +132,9 @@ fn problem_of(halt: Halt) -> Problem {
     }
 }
 
-/// Adds notes on overlaps, networks, snapshots and the way back. They stand below one table, so they
-/// name one of several services.
+/// Adds notes on old and new containers that would overlap, on networks, on snapshots and on the
+/// images for a rollback. The notes of all services stand below one table, so each begins with the
+/// name of its service if there are several.
 fn add_course(
     scope: RunScope<'_>,
     plan: &mut Plan,

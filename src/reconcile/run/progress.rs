@@ -1,4 +1,6 @@
-//! The state of a run between its steps. It borrows nothing, so a run can wait without a thread.
+//! The state of a run between its steps, and the choice of the next stage where the way forks, as
+//! between recording a change and rolling it back. `reconcile` in `run.rs` drives it. The state
+//! borrows nothing, so a run can wait for a pull or a health check without a thread.
 
 use std::cell::LazyCell;
 use std::collections::VecDeque;
@@ -45,15 +47,17 @@ pub enum Stage {
     AwaitHooks(HookWait),
     /// Waits for builds, or for the run that heals meanwhile.
     Build(Box<Building>, Meanwhile, Box<Option<Progress>>),
-    /// Waits for the starts that come first, and then for images.
+    /// Starts the containers that are down, so that a slow pull does not delay them, and then waits
+    /// for the images.
     Pull(VecDeque<Applying>, Box<Pulling>),
     /// Waits for the locks that the change needs.
     Admit(Admission),
-    /// Waits for the copy of the data.
+    /// Waits for the snapshot.
     Snapshot(Box<Snapshotting>),
-    /// Waits for the containers of a wave, in the first of the remaining phases.
+    /// Waits for the containers of a wave (one level of `depends_on`), in the first of the
+    /// remaining phases.
     Apply(VecDeque<Applying>),
-    /// Waits for the end of the soak.
+    /// Waits for the end of the soak, the time for which new containers must stay up.
     Verify(Verifying),
     /// Waits for the run that rolls a failure back, or goes forward again.
     RollBack(Reversal, Box<Option<Progress>>),
@@ -66,7 +70,7 @@ pub enum Stage {
 }
 
 impl Progress {
-    /// Tells the tracker what the next step is about.
+    /// Tells the tracker, which publishes the progress of the run, what the next step is about.
     pub fn track(&self, scope: RunScope<'_>, record: &Record) {
         let clients = scope.cx.clients;
         let Some(tracker) = &mut *clients.tracker.borrow_mut() else { return };
@@ -144,7 +148,9 @@ impl Stage {
         })
     }
 
-    /// Follows the course that the checks have set. A new plan has its own pulls and checks.
+    /// Chooses the stage after the checks. The run goes ahead or pulls again; after a restore of
+    /// data, or a `renew rollback` that is called off, it plans anew. A new plan has its own pulls
+    /// and checks.
     pub fn go_back_or_ahead(
         course: Course,
         scope: RunScope<'_>,
@@ -183,7 +189,8 @@ impl Stage {
         Ok(Stage::Apply(restarts::phases(todo, record, applied)))
     }
 
-    /// Judges a change by its verdicts.
+    /// Chooses the stage after verification: roll back a failed change, try another way if the old
+    /// version has failed too, or else record the result.
     ///
     /// # Errors
     /// Fails if an outage of the engine makes the verdicts worthless.

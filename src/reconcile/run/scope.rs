@@ -1,4 +1,8 @@
-//! The fixed inputs of a run, and the record that only the holder of the lock can store.
+//! What every step of a run is given: `RunScope`, with the service and the kind of run, and
+//! `LockedRecord`, the state of the service that only the holder of its lock can store.
+//!
+//! A sync, a preview and a rollback share most of their steps. The scope tells a step which of them
+//! it serves, and the types keep a preview from calling a step that changes something.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
@@ -27,9 +31,10 @@ pub struct RunScope<'a> {
     pub lock: Option<&'a ServiceLock>,
     /// The kind of run.
     pub kind: RunKind,
-    /// What the run and those that it starts have seen since a snapshot. A preview takes none.
+    /// The traffic that the run and its inner runs have seen since a snapshot. A preview has none,
+    /// since it takes no snapshot.
     pub traffic: Option<&'a RefCell<Traffic>>,
-    /// How the last of those runs has left the compose services against git.
+    /// How the compose services compare with git after the latest of those runs.
     pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,
 }
 
@@ -46,7 +51,7 @@ pub enum RunKind {
     HealDuringBuild,
     /// It rolls back the change of the run that started it, and is never rolled back itself.
     Rollback,
-    /// The same, for a run that heals during a build.
+    /// It rolls back while a build is under way.
     RollbackDuringBuild,
 }
 
@@ -123,8 +128,9 @@ impl<'a> RunScope<'a> {
         self.cx.clients.clock.now()
     }
 
-    /// Gives another run to each service that has had its own, and `is_concerned` by a tag or a file that
-    /// this one has moved. It can then say what compose by hand would start.
+    /// Queues another run for each service that has had its run already, and `is_concerned` by a
+    /// tag or a file that this run has moved. That service can then warn of what
+    /// `docker compose up` by hand would start.
     pub fn recall(self, is_concerned: impl Fn(&Record) -> bool) {
         let Context { config, queue, state, .. } = self.cx;
         for other in config.here().map(|other| other.name.as_str()) {

@@ -1,5 +1,6 @@
-//! The reasons for which a compose service is not rolled back, and what an operator can do then.
-//! Changes nothing.
+//! The reasons for which a failed compose service is not rolled back, and what an operator can do
+//! then. For example, `web` keeps its new version if a migration has completed in the same change.
+//! Verification and probation both ask here, so that they go by the same rules. Changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ pub fn not_rolled_back(service: &str, record: &Record, key: &ServiceKey, why: &s
     format!("{} is not rolled back, because {why}; {}", key.service, command(service, record, key))
 }
 
-/// The way back for a compose service that keeps its new version.
+/// The advice on how to take back a compose service that keeps its new version.
 pub fn command(service: &str, record: &Record, key: &ServiceKey) -> String {
     let has_earlier =
         record.is_release() && (record.newest_release > 1 || record.attempt(key).is_some());

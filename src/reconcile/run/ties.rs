@@ -1,5 +1,22 @@
-//! Finds the ties between the compose services of a change, in their records and containers.
-//! Changes nothing.
+//! Finds the *ties* between the compose services of a change: the connections that make two of them
+//! go back together after a failure, or wait together. Changes nothing.
+//!
+//! Suppose that one commit upgrades `web`, `db` and `wiki`, and the new `web` crashes. Taking all
+//! three back is risky, since a good new version may have migrated its data. Taking only `web` back
+//! may not help, since the new `db` could be the cause. So `db` goes back, because `web` needs it,
+//! and `wiki`, which has data and no tie, keeps its new version.
+//!
+//! Compose files state only some of these connections, so this module also searches the old and new
+//! definitions and the containers. It makes four kinds of edge:
+//!
+//! - `DependsOn`: one depends on the other, directly or not.
+//! - `Names`: one has a host name of the other in its environment or command.
+//! - `Shares`: one mounts data that the other writes, or both get the same new image.
+//! - `Bound`: neither can change alone, as when one took a port from the other.
+//!
+//! `describe` collects the edges after a failure, for `decide::rollback`. `for_waiting` adds more
+//! for changes that have not begun, for `decide::effective_version::ties`. The tests for data and
+//! for clients of a database also serve approvals and verification.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -34,13 +51,15 @@ pub struct Versions<'a> {
     pub is_good: bool,
 }
 
-/// Describes the compose services of a change in which the `failed` ones go back.
+/// Finds the ties within a change whose `failed` compose services go back, and the compose services
+/// that are worth keeping on their new version: those that are good and hold data.
 pub fn describe(
     scope: RunScope<'_>,
     versions: &[Versions<'_>],
     dependencies: &Graph,
     failed: &BTreeSet<ServiceKey>,
 ) -> ChangedServices {
+    // An explicit `on_failure: "rollback"` on a failed compose service takes the whole change back.
     let takes_all = failed.iter().any(|key| demands_rollback(scope, key));
     let mut change = ChangedServices::default();
     for one in versions {
@@ -69,8 +88,9 @@ pub fn describe(
     change
 }
 
-/// Describes changes that have not begun. Waiting risks no data, so more counts as a tie than in a
-/// rollback: what the old version needs, and every equal step of version in a stack.
+/// Finds the ties between changes that have not begun. Waiting risks no data, so more counts as a
+/// tie than in a rollback: what the old version needs, and every equal step of version (such as 2.4
+/// to 2.5) in a stack.
 pub fn for_waiting(
     scope: RunScope<'_>,
     versions: &[Versions<'_>],
@@ -93,7 +113,8 @@ pub fn for_waiting(
     change
 }
 
-/// Returns true if the release of a compose service depends on an `other`, or names it.
+/// Returns true if the release (the deployed version) of `key` depends on `other`, or names it as a
+/// host. If the record has no `depends_on` for `key`, its containers are consulted.
 pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &ServiceKey) -> bool {
     let record = &observation.record;
     let Some((own, theirs)) = record.service(key).zip(record.service(other)) else { return false };
@@ -130,8 +151,9 @@ pub fn holds_data(
     !mounts::observed(&container.mounts, scope.top(), files).is_empty()
 }
 
-/// Returns true if a compose service needs or names a container with data, or a variable gives it a database
-/// elsewhere.
+/// Returns true if a compose service may be the client of a database: it depends on or names a
+/// container with data in its project, or has a variable such as `DB_HOST` for a database
+/// elsewhere. If the engine does not answer, it counts as a client.
 pub fn may_use_a_database(
     scope: RunScope<'_>,
     key: &ServiceKey,
@@ -149,7 +171,8 @@ pub fn may_use_a_database(
         || databases(scope, definition, &needed, others).ok().is_none_or(|all| !all.is_empty())
 }
 
-/// Selects the `others` that hold data, and are `needed` or named in the `definition` of a compose service.
+/// Selects the containers among `others` that hold data, and that a compose service uses: they are
+/// `needed` by it, or its `definition` names them as a host.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -170,9 +193,12 @@ pub fn databases(
 }
 
 impl Versions<'_> {
-    /// Returns true if one of the `failed` has made the same step of version, as the parts of one product do:
-    /// nobody has tested them apart. That never takes back a database or its working client, which may have
-    /// migrated the data.
+    /// Returns true if this compose service goes back with a failed *twin*: one in its project that
+    /// has made the same step of version. If `server` and `worker` both go from 2.4 to 2.5, they
+    /// are probably parts of one product, which nobody has tested apart.
+    ///
+    /// That never takes back what others depend on, such as a database, nor the working client of a
+    /// database. Either may have migrated the data.
     fn follows_a_twin(
         &self,
         scope: RunScope<'_>,
@@ -188,8 +214,8 @@ impl Versions<'_> {
             && !may_use_a_database(scope, &self.key, &self.new.definition, dependencies)
     }
 
-    /// Returns true if it has kept its image, and shares a changed network with one of the `failed`. That network
-    /// can only go back with all its containers.
+    /// Returns true if this compose service has kept its image, and shares a changed network with
+    /// one of the `failed`. That network can only go back with all its containers.
     fn follows_a_network(&self, all: &[Versions<'_>], failed: &BTreeSet<ServiceKey>) -> bool {
         let before = self.old.definition["networks"].as_object().into_iter().flatten();
         let mut changed = before.filter_map(|(key, old)| {
@@ -202,8 +228,9 @@ impl Versions<'_> {
             })
     }
 
-    /// The old and the new version: by the tags if they differ, else by what the images say. A variant such as
-    /// `-cuda` is no part of it.
+    /// The step of version that a new image makes, such as `["2.4", "2.5"]`. It comes from the tags
+    /// if they differ, else from what the images say of themselves. A variant such as `-cuda` is no
+    /// part of a version.
     fn step(&self, scope: RunScope<'_>) -> Option<[String; 2]> {
         self.new_image()?;
         let tags = [&self.old, &self.new].map(|it| name_and_tag(&it.image).1);
@@ -218,7 +245,8 @@ impl Versions<'_> {
         Some([from?, to?])
     }
 
-    /// The old and the new tag as a whole, which a pipeline may name `main-41` and `main-42`.
+    /// The old and the new tag as a whole. A pipeline may name them `main-41` and `main-42`, which
+    /// `step` takes for variants of one version.
     fn step_of_tags(&self) -> Option<[String; 2]> {
         let [from, to] = [&self.old, &self.new].map(|it| name_and_tag(&it.image).1.to_owned());
         let both_exist = !self.old.image.is_empty() && !self.new.image.is_empty();
@@ -237,8 +265,9 @@ impl Versions<'_> {
         Some(self.new.image_id.as_str()).filter(|id| !id.is_empty() && *id != self.old.image_id)
     }
 
-    /// Returns true if this one uses a namespace of `other`, mounts the same changed file, or took
-    /// a port, a name or data from it.
+    /// Returns true if this compose service and `other` can only change together: this one uses a
+    /// namespace of `other`, mounts the same changed file, or took a port, a name, an address or
+    /// data from it.
     fn is_bound_to(&self, other: &Versions<'_>) -> bool {
         let (mine, theirs) = (&self.new.definition["service"], &other.new.definition["service"]);
         let joins = sharing::ties(mine).into_iter().any(|tie| match tie.parent {
@@ -257,8 +286,9 @@ impl Versions<'_> {
                 .any(|path| other.changed_files().any(|its| path.starts_with(its)))
     }
 
-    /// Returns true if it has begun to write data that `other` has let go of. One of them alone cannot go back,
-    /// or that data would have two writers, or none.
+    /// Returns true if the new version of this compose service has begun to write data that the new
+    /// version of `other` has let go of. Neither can go back alone, or that data would have two
+    /// writers, or none.
     fn took_data_from(&self, other: &Versions<'_>) -> bool {
         let only_in = |version: &ServiceRecord, without: &ServiceRecord| {
             let (mut data, also) = (written_in(version), written_in(without));
@@ -288,7 +318,8 @@ fn is_database_address(variable: &str) -> bool {
         && has(&["HOST", "URL", "URI", "DSN"])
 }
 
-/// The published ports, the container name and the fixed addresses in a `definition`.
+/// The *claims* of a `definition`, which two containers cannot hold at once: its published ports,
+/// container name and fixed addresses.
 pub fn claims(definition: &Value) -> BTreeSet<&str> {
     let ports = definition["ports"].as_array().into_iter().flatten().map(|port| &port["published"]);
     let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
