@@ -1,4 +1,9 @@
-//! A resolved compose stack, and the desired state, policy and secrets derived from it.
+//! A stack: the compose files that one call of docker compose sees, and the *model* that
+//! `docker compose config` makes of them (merged, with variables filled in).
+//!
+//! Each run begins by resolving the stacks of its service (`stacks`). The other modules derive from
+//! the models what the run needs, such as the desired state for the planner (`desired`) and the
+//! values to hide in logs (`secrets`). `working_tree` and `dry_run` serve `renew validate`.
 
 pub mod builds;
 pub mod containment;
@@ -47,7 +52,8 @@ pub struct Stack {
     pub spec: StackSpec,
     /// The model, and the files that compose read to resolve it.
     pub resolved: Resolved,
-    /// Compose services whose recorded definition replaces the one in git.
+    /// The compose services whose deployed definition replaces git's in this model, because their
+    /// change has to wait.
     pub recorded: BTreeSet<String>,
     /// Hash of compose's inputs at the time when this value was created.
     inputs: String,
@@ -86,8 +92,10 @@ impl Stack {
         bare_version(container.compose_version()) != bare_version(&self.resolved.compose_version)
     }
 
-    /// Returns true if a container of the declared definition may have another hash than the model, so that only
-    /// its settings tell. From 5.6 on, compose does not read a `pre_start` hook back as it has printed it.
+    /// Returns true if a container may carry another config hash than the model although it has the
+    /// declared definition, so that only a comparison of its settings can tell. That holds if
+    /// another version of compose made it, or if it has a `pre_start` hook: from 5.6 on, compose
+    /// does not read such a hook back as it has printed it.
     pub fn may_hash_otherwise(&self, container: &Container) -> bool {
         let service = self.model().service(&container.compose_service);
         let has_hooks = service.is_some_and(|it| !hooks::pre_start(it).is_empty());
@@ -142,7 +150,8 @@ impl Stack {
         runs_renew(self.model())
     }
 
-    /// The platform for which compose pulls the image of a compose service; else that of the host.
+    /// The platform for which compose pulls the image of a compose service. `None` means the
+    /// platform of the host.
     pub(crate) fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
         let own = declared["platform"].as_str().filter(|platform| !platform.is_empty());
         own.or(self.resolved.default_platform.as_deref())
@@ -179,7 +188,8 @@ impl Stack {
         warnings
     }
 
-    /// A key of a compose service because of which `config --hash` differs from the hash of `up`.
+    /// Returns a key of a compose service that makes `docker compose config --hash` differ from the
+    /// hash that `up` puts on the container, if there is such a key.
     pub fn unhashable_key(&self, name: &str) -> Option<&'static str> {
         let service = self.model().service(name)?;
         // Compose 2.40 leaves this key out of the model, but not out of the hash.
@@ -191,8 +201,8 @@ impl Stack {
     }
 }
 
-/// Returns true if renew's container is one of a model. A NAS may have given the project another name
-/// than git has.
+/// Returns true if the container that renew runs in belongs to a model. The container name counts
+/// too, because a NAS may have given the project another name than git has.
 pub(crate) fn runs_renew(model: Model<'_>) -> bool {
     container::own().is_some_and(|own| {
         own.project() == Some(model.project())

@@ -1,5 +1,9 @@
-//! The images of a service that are built from the repository. Several compose services may run one
-//! of them, so they go by their references. Reads no disk.
+//! Finds the images of a service that are built from the repository, and the order to build them
+//! in.
+//!
+//! `web` and `worker` may run the same image while only `web` has a `build:` section. So builds are
+//! keyed by image reference, not by compose service. A *recipe* is all that the commit contributes
+//! to an image, such as its Dockerfile, context and arguments. Reads no disk.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +22,17 @@ use crate::sys::sha256::sha256;
 
 /// The compose service whose `build:` section makes an image.
 pub struct Source<'s> {
-    /// Its key.
+    /// The project and name of the compose service.
     pub key: ServiceKey,
     /// Its stack.
     pub stack: &'s Stack,
-    /// Its section.
+    /// Its `build:` section.
     pub section: Section<'s>,
-    /// The part that the commit has in the image.
+    /// What the commit contributes to the image.
     pub recipe: &'s Recipe,
-    /// The one who builds the image.
+    /// Whether renew or the operator builds the image.
     pub builder: Builder,
-    /// A compose service that has another recipe for the same name.
+    /// A compose service that builds the same image name from another recipe.
     pub rival: Option<ServiceKey>,
 }
 
@@ -36,7 +40,8 @@ pub struct Source<'s> {
 pub struct Sources<'s>(BTreeMap<String, Source<'s>>);
 
 impl<'s> Sources<'s> {
-    /// Finds the sources. Of two for the same image the first counts, unless renew builds the other.
+    /// Finds the source of each image. If two compose services build the same image, the first
+    /// counts, unless renew builds only the second.
     pub fn of(stacks: &'s Stacks, service: &Service) -> Sources<'s> {
         let mut all: BTreeMap<String, Source<'s>> = BTreeMap::new();
         for stack in &stacks.list {
@@ -61,12 +66,12 @@ impl<'s> Sources<'s> {
         Sources(all)
     }
 
-    /// All of them, with their references.
+    /// All sources, each with the reference of its image.
     pub fn all(&self) -> impl Iterator<Item = (&String, &Source<'s>)> {
         self.0.iter()
     }
 
-    /// Those that renew builds.
+    /// The sources of the images that renew builds.
     pub fn own(&self) -> impl Iterator<Item = (&String, &Source<'s>)> {
         self.all().filter(|(_, source)| source.builder == Builder::Renew)
     }
@@ -76,8 +81,8 @@ impl<'s> Sources<'s> {
         self.0.get(reference).filter(|source| source.builder == Builder::Renew)
     }
 
-    /// The base images of an image, each with the reference under which renew builds it, if it does.
-    /// An image that is built on its own name is left out: it would never be up to date.
+    /// The base images of an image, each with the reference under which renew builds that base, if
+    /// it does. A base with the image's own name is left out: the image would never be up to date.
     pub fn bases_of(&self, reference: &str) -> Vec<(&'s String, Option<&String>)> {
         let bases = self.0.get(reference).into_iter().flat_map(|source| &source.recipe.bases);
         let others = bases.filter(|base| !is_same_name(base, reference));
@@ -117,7 +122,8 @@ impl<'s> Sources<'s> {
     }
 }
 
-/// The privilege to build, if renew would build the image of a `declared` compose service.
+/// The privilege that a contained service needs if renew would build the image of the `declared`
+/// compose service.
 pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
     let builder = service.for_compose_service(name).planner.builder;
     Section::of(declared).filter(|_| builder == Builder::Renew).map(|_| Ask::All(Whole::Build))

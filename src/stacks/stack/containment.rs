@@ -1,5 +1,12 @@
-//! The limits of a contained service: its own tree, networks and volumes, plus `contained.allow`.
-//! Inspects host paths and the labels of engine resources. Changes nothing.
+//! Enforces `contained`, the setting that keeps a commit from reaching the rest of the host.
+//!
+//! Whoever can push a compose file could otherwise mount `/` or the engine's socket. A contained
+//! service may use only the working tree and its own networks, volumes and containers. Anything
+//! else is a *request* (`Ask`), and is refused unless `contained.allow` lists it.
+//!
+//! A run first notes what the stacks create (`learn`), and then drops what the engine says is
+//! somebody else's (`disown`), since a commit can declare any name. `refused` then judges each
+//! compose service. Inspects host paths and the labels of engine resources, and changes nothing.
 
 pub mod moves;
 mod origin;
@@ -48,9 +55,9 @@ pub struct Contained {
     /// Host folders that the containers can write. A path below one may have become a symbolic link
     /// by the time the engine follows it, which happens at every start.
     written: BTreeSet<PathBuf>,
-    /// The projects that the name of a folder would take from another service.
+    /// The projects of other services that a newly discovered folder would join by its name.
     taken: BTreeSet<String>,
-    /// The volumes that are its own only because it was the first to use them.
+    /// The volumes that the service owns only because it was the first to use them.
     claimed: BTreeSet<String>,
 }
 
@@ -142,7 +149,8 @@ impl Contained {
         Ok(())
     }
 
-    /// Notes in a record the volumes that its containers have, or are about to get.
+    /// Notes in the service's record the `claimed` volumes that its containers have or are about to
+    /// get, so that the service still owns them in later runs.
     pub fn note_volumes(&self, record: &mut Record) {
         let used = origin::volumes_of(record);
         record.own_volumes.extend(&used & &self.claimed);
@@ -163,7 +171,8 @@ impl Contained {
         let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
         let mut asked =
             self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
-        // The place where such an input leads now says nothing about the file that compose read.
+        // Check the host files that compose may have read. If a container can swap a link on such a
+        // path, the place where it leads at present says nothing about the file that was read.
         for path in paths_for(resolved.map(|it| &it.host_inputs), name) {
             let place = real(Path::new(path));
             if self.may_become_a_link(Path::new(path)) || self.is_closed(&place) && place.is_file()
@@ -189,8 +198,8 @@ impl Contained {
         for path in paths_for(reached, "") {
             self.check_path(path, &mut asked);
         }
-        // A file that all compose services need can set variables, and further requests would
-        // print their values.
+        // Stop at a refused file that all compose services need. Such a file can set variables, and
+        // listing further requests would print their values.
         if asked.iter().any(|ask| !self.allows(ask)) {
             return asked;
         }
@@ -213,7 +222,7 @@ impl Contained {
         asked
     }
 
-    /// Returns true if its containers may be in a network.
+    /// Returns true if the containers of the service may join a network.
     pub fn may_join(&self, network: &str) -> bool {
         self.own.contains(&format!("network {network}"))
             || self.allows(&Ask::One(Thing::Network, network.to_owned()))
@@ -230,8 +239,8 @@ impl Contained {
         self.allow.iter().any(|allowed| covers(allowed, asked))
     }
 
-    /// Returns true if a container can replace any entry on the way along `path`, or if the way
-    /// cannot be told.
+    /// Returns true if a container can replace any component of `path`, or if the links along the
+    /// path cannot be followed to an end.
     fn may_become_a_link(&self, path: &Path) -> bool {
         let mut found = false;
         let end = follow_links(path, |entry| {
@@ -278,7 +287,8 @@ impl Contained {
     }
 }
 
-/// The paths that a compose service needs, and those that all need.
+/// The paths that the compose service `name` needs, and those that all compose services need, which
+/// are listed under the empty name.
 fn paths_for<'r>(all: Option<&'r Reached>, name: &str) -> impl Iterator<Item = &'r String> {
     let lists = ["", name].map(|name| all.and_then(|all| all.get(name)));
     lists.into_iter().flatten().flatten()

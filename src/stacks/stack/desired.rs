@@ -1,5 +1,8 @@
-//! The planner's desired state, built from resolved stacks and the paths of this host. Changes
-//! nothing.
+//! Builds the desired state, which the planner compares with the containers that exist.
+//!
+//! The planner reads neither compose models nor the disk. So each run gathers here what every
+//! compose service should be: its image, definition and mounted files, its policy from the
+//! configuration, and any requests that `contained` refuses. Changes nothing.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,7 +44,8 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
         if stacks.fallen_back.is_some() {
-            // Nothing starts anew from an earlier model, and the target may set these.
+            // The target commit does not resolve, so this is an earlier model. Its unset variables
+            // do not matter: nothing new starts from it, and the target may set them.
             declared.blanks.clear();
         }
         for (name, compose_service) in &mut declared.services {
@@ -83,6 +87,7 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         let policy = Policy { fetch, platform, ..configured };
         let mut declared = model.desired(name, value, policy, sources, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
+        // The links that a mounted path leads through, and their targets, count as mounted files.
         for source in model.host_sources(value) {
             let key = inside(&source, top).unwrap_or(source);
             let behind = stack.resolved.behind.as_ref().and_then(|behind| behind.get(&key));
@@ -97,7 +102,8 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
     desired
 }
 
-/// Finds the compose services whose first start has to wait for unset variables.
+/// Finds the compose services whose first start has to wait because vital variables are unset,
+/// together with the compose services that depend on them.
 fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blanks> {
     let mut found: BTreeMap<String, Blanks> = BTreeMap::new();
     for (name, variables) in &stack.resolved.unset {

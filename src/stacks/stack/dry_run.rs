@@ -1,5 +1,11 @@
-//! Tries the stacks of a clone on compose, for `renew validate --compose`. Needs nothing of their host, and
-//! starts no program but git and compose.
+//! Has compose check the stacks of a clone, for `renew validate --compose`, as on a laptop or in
+//! CI.
+//!
+//! The clone lacks what only a host has, such as `.env` or `DB_PASSWORD`, and compose would stop at
+//! the first gap. So the check works in a private copy (`copy`), and makes up empty files and
+//! *stand-ins* for unset variables until compose accepts the stack (`reading`, `stand_ins`). An
+//! error that a real host might not meet has a *doubt*, and is only a warning. No program but git
+//! and compose is started.
 
 mod claims;
 pub mod copy;
@@ -38,7 +44,8 @@ pub(crate) struct DryRun<'a> {
     pub copy: &'a CloneCopy<'a>,
     /// The folder of the copy that stands for `repo.dir`.
     pub here: &'a Path,
-    /// The services that were found by the names of files. A host may merge them, or give them profiles.
+    /// The services that were guessed from the names of files. A host may merge their files or give
+    /// them profiles, so some of their errors are doubtful.
     pub guessed: &'a [Service],
     pub found: Findings,
 }
@@ -62,7 +69,8 @@ struct Tried<'a> {
 }
 
 impl<'a> DryRun<'a> {
-    /// Takes the `warnings` that only name stand-ins away, and sums them up. A clone can never clear them.
+    /// Removes the `warnings` that only name stand-ins, and returns one line that sums them up. No
+    /// change to a clone could ever clear these warnings.
     pub fn take_stand_ins(warnings: &mut Vec<Diagnostic>) -> Option<String> {
         let taken = Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS)));
         let names = taken.iter().flat_map(|it| it.message[STAND_INS.len()..].split(", "));
@@ -117,6 +125,7 @@ impl<'a> DryRun<'a> {
         let mut reading = self.reading(service, files);
         let mut result = reading.resolve();
         let mut names = result.as_ref().ok().map(names_in);
+        // Compose skips the compose services of inactive profiles, so try again with all profiles.
         if reading.sources.scalars().any(|(_, it)| it.keys.iter().any(|key| key == "profiles")) {
             reading.scan.scope.profiles = vec!["*".to_owned()];
             let whole = reading.resolve();
@@ -125,7 +134,8 @@ impl<'a> DryRun<'a> {
                 (Err(own), Ok(_)) if !self.guessed.is_empty() => {
                     own.doubt = Some("it passes with all profiles".to_owned());
                 }
-                // Profiles may be alternatives.
+                // Profiles may be alternatives, so a container name that two of them use is no
+                // error.
                 (Ok(_), Err(it)) if it.fault != Fault::SameName => {
                     self.found.add(*it.finding, it.doubt)
                 }
@@ -165,7 +175,9 @@ impl<'a> DryRun<'a> {
         Reading::new(self.compose, self.copy, scope_in_tree(service, files, self.here, None))
     }
 
-    /// Tries `files` as a part of the stack in a folder above, alone and then with all its other parts.
+    /// Tries incomplete `files` as an addition to a guessed stack in a folder above: first alone,
+    /// then with all files of the same name below that folder. Returns the doubt to report if
+    /// compose accepts either.
     fn passes_merged(&self, files: &[PathBuf]) -> Option<String> {
         let own = files.first()?;
         for whole in self.guessed {
@@ -185,7 +197,8 @@ impl<'a> DryRun<'a> {
         None
     }
 
-    /// Names what a host has to supply, since it may as well be a slip.
+    /// Warns of the variables and files that were made up. The host has to supply them, but each
+    /// may as well be a typing error.
     fn made_up(&self, reading: &Reading<'_>) -> Option<Diagnostic> {
         let names = reading.stand_ins.public_names(&reading.sources).into_iter();
         let files = reading.absent.iter().map(|it| self.copy.shown(it));
@@ -199,7 +212,7 @@ impl<'a> DryRun<'a> {
 }
 
 impl Findings {
-    /// Adds an error. A `doubt` makes a warning of it.
+    /// Adds an error, or only a warning if there is a `doubt` that a host would meet it.
     fn add(&mut self, finding: Diagnostic, doubt: Option<String>) {
         let Some(doubt) = doubt else { return self.errors.push(finding) };
         let message = format!("{}; {doubt}", finding.message);

@@ -1,11 +1,14 @@
-//! Finds the encrypted file that stands for a stack's `.env`, or that is probably meant to.
+//! Explains unset variables by an encrypted env file beside the stack. The setting `encrypted_env`
+//! names a file that stands for `.env`. If variables are missing, the message points to that file,
+//! or to a file with the usual name that the setting does not name.
 
 use std::path::Path;
 
 use crate::config::Service;
 use crate::config::default_files::ENCRYPTED_ENV;
 
-/// A sentence on that file, if the `folder` of a stack has it. The file is named from `base`.
+/// Returns the sentence for that message, if the `folder` of a stack has such a file. The path in
+/// it is relative to `base`.
 pub fn encrypted_env_in(folder: &Path, base: &Path, service: &Service) -> Option<String> {
     let (name, role) = match &service.encrypted_env {
         Some(name) => (name.as_str(), "stands for `.env`"),

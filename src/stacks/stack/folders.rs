@@ -1,5 +1,9 @@
-//! The compose files of a service at the target commit, which differ from the configuration where
-//! `compose_files` names a folder, or the target is newer than the list of discovered folders.
+//! Finds the compose files of a service in the target, the commit that a run deploys.
+//!
+//! The configuration alone cannot tell. An entry of `compose_files` may be a folder, to which a
+//! commit adds a `compose.override.yaml`, and the target may be newer than the list of discovered
+//! folders. Git's answers to "does this file exist?" are stored, so that a run on the same commit
+//! starts no git process.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -15,13 +19,13 @@ use crate::state::{ServiceLock, StateDir};
 /// The files of each stack, relative to `repo.dir`.
 #[derive(Default)]
 pub(super) struct TargetFiles {
-    /// At the target.
+    /// The files in the target commit.
     pub stacks: Vec<Vec<PathBuf>>,
-    /// When the stacks last resolved. Empty for a service without folders.
+    /// The files with which the stacks last resolved. Empty for a service without folders.
     earlier: Vec<Vec<PathBuf>>,
     /// The reason why the target cannot be read. If set, `stacks` are the earlier ones.
     pub problem: Option<Problem>,
-    /// The answers of the target, if they are not stored yet.
+    /// Which files exist in the target, if that is not stored yet.
     unstored: Option<FolderFiles>,
 }
 

@@ -1,7 +1,8 @@
-//! The keys that the installed compose reads without a word and then does not act on. Pure.
+//! Warns of keys that the installed compose accepts silently and then does not act on. Pure.
 //!
-//! Compose itself rejects a key that is newer than it. But a distribution may build it with a newer
-//! parser, as Debian does with 2.26.
+//! Compose normally rejects a key that is newer than itself. But a distribution may build it with a
+//! newer parser, as Debian does with 2.26. A container with `gpus` then starts without its GPU, and
+//! nothing says so.
 
 use serde_json::Value;
 
@@ -51,7 +52,7 @@ const ALL: [NewerKey; 9] = [
     NewerKey {
         name: "gw_priority",
         since: (2, 33),
-        // Such a compose does not even print it.
+        // An older compose drops this key from the model, so the text of the files has to tell.
         is_in: |stack, it| {
             stack.resolved.names_gw_priority && networks(it).any(|(_, joined)| joined.is_object())
         },
@@ -81,12 +82,13 @@ impl NewerKey {
     }
 }
 
-/// Warns of what containers will not get as the files mean it.
+/// Warns of what containers will not get as the files intend: ignored keys, and references to
+/// secrets that nothing has looked up.
 pub fn misreadings(stack: &Stack) -> Vec<Problem> {
     [stack.unresolved_references(), warnings(stack)].concat()
 }
 
-/// Warns of each compose service with such keys.
+/// Warns of each compose service that has keys which the installed compose ignores.
 fn warnings(stack: &Stack) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for (name, service) in stack.model().services() {

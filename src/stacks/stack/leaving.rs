@@ -1,5 +1,9 @@
-//! The target of a service whose folder has left git: its recorded projects, without any compose
-//! service. An ordinary run then removes the containers.
+//! Builds the stacks of a discovered service whose folder has left git, and that is to be taken
+//! down.
+//!
+//! After `git rm -r apps/wiki` there is no compose file to resolve. So each project in the
+//! service's record gets an empty stack. An ordinary run then sees the containers as orphans and
+//! removes them, dependents first, under the same rules as any other change.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,5 +1,8 @@
-//! Finds the compose services in the working tree that are meant to start first and cannot, for
-//! `renew validate`. Changes nothing.
+//! Warns, in `renew validate`, of compose services that are set to start first and cannot.
+//!
+//! With that `update_order`, the new container starts while the old one still runs. This is
+//! impossible if, for example, both need the same published port, and the old container then stops
+//! first after all. Changes nothing.
 
 use super::working_tree::in_working_tree;
 use crate::clients::Clients;

@@ -1,4 +1,6 @@
-//! Tells how to update the stack that renew itself runs in.
+//! Tells the operator how to update the stack that renew itself runs in. renew only observes that
+//! stack, since replacing its own container would end the run that does it. The warning gives the
+//! `docker compose` command to run by hand, where such a command works.
 
 use std::path::Path;
 
@@ -10,13 +12,14 @@ use crate::stacks::resolve::spec::scope_in_tree;
 use crate::sys::container;
 use crate::text::sanitize::shell_word;
 
-/// The warning of a service with that stack. `here` is its `repo.dir`.
+/// Returns the warning if renew runs in one of the service's stacks. `here` is `repo.dir`.
 pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Problem> {
     let own = container::own()?;
     let index = stacks.list.iter().position(|stack| stack.runs_renew())?;
     let message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
-    // Compose by hand would lift the limits of `contained`, and has neither plain text nor `env_command`.
+    // Compose by hand would bypass the limits of `contained`, and would get neither decrypted files
+    // nor the output of `env_command`.
     let works_by_hand = own.compose.is_some()
         && stacks.leaving.is_none()
         && service.contained.is_none()

@@ -1,4 +1,6 @@
-//! Translation of the configuration into the planner's policy. Decides nothing.
+//! Translates settings into the terms of the planner, which knows neither renew.json nor compose
+//! files: whether a compose service may change, and when its image is pulled. `moving` derives
+//! which mounted files may be checked out while some compose services have to wait.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -74,7 +76,8 @@ fn parse_period(text: &str) -> Option<Duration> {
     (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
 }
 
-/// Returns the files that may move to the target. Files that only waiting services mount stay.
+/// Returns the files that may be checked out from the target commit. A file stays if only compose
+/// services that wait or may not change mount it.
 pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     if waits.all.is_some() || desired.leaving.is_some() && !waits.is_empty() {
         return Moving::Nothing;
@@ -84,7 +87,8 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
             let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
-                // A person updates renew's own stack from the working tree.
+                // The files of renew's own stack move, since a person updates it from the working
+                // tree.
 || service.policy.changes != Changes::Allowed && !desired.own_projects.contains(&stack.project);
             let list = if stays { &mut staying } else { &mut moving };
             list.push(service);

@@ -1,4 +1,6 @@
-//! The networks, volumes and containers that a stack creates, and those it takes from others.
+//! Lists the networks, volumes and containers that a stack creates, and the `external` networks and
+//! volumes that it needs. If `shop` joins a network that `proxy` creates, these lists show that
+//! `shop` depends on `proxy`. They also show what a contained service owns.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,9 @@
-//! Recorded definitions laid over the declared ones. While a change waits, healing recreates a
-//! container from the current release and not from the target.
+//! Puts the deployed definitions back into the stacks of a new commit, for healing.
+//!
+//! Suppose that a commit changes `web`, the change waits for its window, and the container of `web`
+//! is removed. Recreating it from git would deploy the change early. So for each compose service
+//! that waits, the definition in the record (the service's state file) replaces git's. The result
+//! is the *fallback*, from which compose creates the container as it was.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,8 +23,9 @@ use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path::is_gone;
 
 impl Stacks {
-    /// Returns a copy in which waiting compose services have their recorded definitions. The `pinned` ones
-    /// have an image that their reference may not name.
+    /// Returns a copy in which waiting compose services have their recorded definitions. The
+    /// `pinned` compose services always get theirs, because their tag may name another image than
+    /// the deployed one.
     pub fn with_recorded(
         &self,
         record: &Record,
@@ -45,7 +50,7 @@ impl Stacks {
                     continue;
                 };
                 let declared = stack.model().service(name).is_some();
-                // A service that git no longer declares joins the first stack of its project.
+                // A compose service that git has dropped joins the first stack of its project.
                 let removed = !self.declares_in(&key);
                 if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
@@ -55,7 +60,8 @@ impl Stacks {
                     || pinned.contains_key(&key)
                     || !past.mounted_otherwise.is_empty()
                     || past.elsewhere.is_some()
-                    // Containers that were taken over may have had the plain values.
+                    // Git's values are still encrypted, but containers that renew took over may
+                    // have had the plain values.
                     || stack.resolved.encrypted.contains_key(name)
                     || differs(stack, name, past, &remembered.definition, &past.image);
                 if differs && placed.insert(key) {
@@ -136,8 +142,9 @@ pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str)
     }
 }
 
-/// Gives a `service` the host paths that its containers of another directory had. Where one is gone,
-/// the source in the `declared` volumes takes its place.
+/// Gives a compose `service` the host paths that its containers mounted, if they were made in
+/// another directory before renew took them over. Where such a path is gone, the source in git's
+/// `declared` volumes takes its place.
 fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) {
     for volume in service.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten() {
         let target = clean(&plain(volume["target"].as_str().unwrap_or_default()));
@@ -152,8 +159,9 @@ fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) 
     }
 }
 
-/// Gives a `service` the untracked files of secrets and configs that its containers of another directory had.
-/// They become the binds that compose makes of them, because other services may share the top-level entries.
+/// Does the same as `mount_as_before` for the untracked files of secrets and configs. Each is
+/// turned into the read-only bind that compose would make of it. The top-level entry cannot be
+/// changed, because other compose services may share it.
 fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
     let declared = binds_of(&past.definition);
     let mut binds = Vec::new();
@@ -183,14 +191,16 @@ fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
     }
 }
 
-/// Gives a compose service of a model the binds and volumes that its containers had in place of the declared.
+/// Gives a compose service the binds and volumes that its containers had in place of the declared
+/// ones.
 fn mount_otherwise(model: &mut Value, name: &str, past: &ServiceRecord) {
     for (target, source) in &past.mounted_otherwise {
         set_source(model, &below("/services", name), target, source);
     }
 }
 
-/// Gives a `service` of a stack that has left git its dependencies, which no record has.
+/// Restores `depends_on` for a compose `service` of a stack that has left git. A recorded
+/// definition lacks that key, so `needed` comes from the last resolved model.
 fn depend_as_before(
     service: &mut Value,
     needed: &BTreeMap<String, Condition>,

@@ -1,5 +1,10 @@
-//! Detection of renamed compose projects, by comparing the record with the target. A name may come
-//! from the compose file, its folder, the configuration or a variable. Changes nothing.
+//! Detects that a commit or a setting has renamed a compose project. Changes nothing.
+//!
+//! If the project `shop` becomes `store`, compose starts new containers on new, empty volumes, and
+//! the old containers run on. The planner has to know that the two belong together. The name may
+//! come from the compose file, its folder, the configuration or a variable, so a rename is found by
+//! its effect: the service's record has a compose service in one project, and the new stacks
+//! declare it in another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -75,9 +80,10 @@ impl Stacks {
         self.renamed.iter().any(|rename| rename.from == project || rename.to == project)
     }
 
-    /// Adds an empty stack for the old name of each renamed project, so that its recorded services
-    /// stay current until the new project is deployed. Skips an old project without containers,
-    /// unless there is a hold or the new project has an attempt or a quarantine entry.
+    /// Adds an empty stack for the old name of each renamed project, so that its recorded compose
+    /// services stay current until the new project is deployed. Skips an old project without
+    /// containers, unless the service is held after `renew rollback`, or a deployment of the new
+    /// project has begun or is quarantined.
     ///
     /// # Errors
     /// Fails if the engine does not answer.

@@ -1,5 +1,10 @@
-//! Writes recorded definitions as the installed compose and this renew would, so that an upgrade of
-//! either is no drift, even together with a commit. Runs compose once for each entry of another one.
+//! Rewrites recorded definitions in the spelling of the installed compose and of this renew.
+//!
+//! renew detects a change by comparing the recorded definition of a compose service with the one
+//! that compose prints. Versions of compose print the same file differently, so an upgrade could
+//! recreate every container. Respelling the record before each plan prevents that, even if a commit
+//! arrives together with the upgrade. Compose runs at most once for each entry that another version
+//! wrote.
 
 use serde_json::{Value, json};
 
@@ -13,7 +18,7 @@ use crate::stacks::model::{Model, hooks, referred, variables};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
 
-/// Respells the entries of a record that differ from the target.
+/// Respells those entries of a record whose hash differs from the definition in git.
 ///
 /// # Errors
 /// Fails if compose cannot be run.
@@ -53,6 +58,8 @@ fn respell_entry(
     if is_other_compose {
         spellings.extend(of_compose_2(&former).iter().map(hash));
     }
+    // The entry means the same as git's definition if compose had the same inputs, or if git's
+    // definition in an older spelling has the entry's hash.
     let is_declared = stack.only_compose_changed(entry)
         || spellings.iter().any(|it| it == entry.compared_sha256());
     let is_known = entry.is_known();
@@ -82,7 +89,8 @@ fn respell_entry(
     Ok(())
 }
 
-/// Has the installed compose read and print a `definition`. One that it rejects stays as it is.
+/// Has the installed compose read and print a `definition`. If compose rejects it, the definition
+/// stays as it is.
 fn read_anew(
     clients: &Clients<'_>,
     definition: &mut Value,
@@ -97,7 +105,8 @@ fn read_anew(
     let Some(service) = Model::new(&model).service("one") else { return Ok(()) };
     let mut service = Model::new(&model).definition(service)["service"].take();
     copy(ServiceRecord::MOUNTED_IMAGES, &definition["service"], &mut service);
-    // Versions differ in what they leave out of these two, and an existing container has neither.
+    // Take `label_file` and `create_host_path` from git. Versions of compose differ in what they
+    // print of these two, and neither is a property of an existing container.
     copy("label_file", &declared["service"], &mut service);
     for mount in binds(&mut service) {
         let mut all = declared["service"]["volumes"].as_array().into_iter().flatten();
@@ -109,8 +118,8 @@ fn read_anew(
     Ok(())
 }
 
-/// Takes what an earlier renew did not record from the `declared` definition: the models that the
-/// service uses, and the ids of the images that it mounts.
+/// Copies from the `declared` definition what an earlier renew did not record: the entries of the
+/// top-level `models` that the compose service uses, and the ids of the images that it mounts.
 fn assume_present(definition: &mut Value, declared: &Value) {
     let (service, present) = (definition["service"].clone(), &declared["service"]);
     for name in referred(&service["models"]) {
@@ -129,7 +138,8 @@ fn assume_present(definition: &mut Value, declared: &Value) {
     }
 }
 
-/// A definition without what [`assume_present`] adds, and with the `image` that its hooks inherit.
+/// The `declared` definition as an earlier renew would have recorded it: without what
+/// [`assume_present`] adds, and with the `image` that its hooks inherit.
 fn as_earlier_renew(declared: &Value, image: &str) -> Value {
     let mut former = declared.clone();
     copy("models", &Value::Null, &mut former);

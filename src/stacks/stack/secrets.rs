@@ -1,5 +1,9 @@
-//! Collection of the values to redact: env files, environments, secrets, configs and credentials in
-//! URLs. Reads files and logs nothing.
+//! Collects the values that must be hidden in logs, errors and notices about a service.
+//!
+//! The output of compose or of a container may quote a password, and renew cannot know which values
+//! are secret. So it collects candidates from env files, environments, secrets, configs and
+//! credentials in URLs, and exempts public names such as that of the project. Reads files and logs
+//! nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +33,8 @@ pub fn of_service(service: &Service) -> Secrets {
     secrets
 }
 
-/// Collects those of a service as its last run has resolved it, for whoever is no run.
+/// Collects the secrets of a service from the models that its last run has cached, for callers
+/// outside a run.
 pub fn of_cache(config: &Config, service: &Service) -> Secrets {
     let (state, top) = (StateDir::at(&config.state_dir), &config.repo.dir);
     let mut secrets = of_service(service);
@@ -84,8 +89,8 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     secrets
 }
 
-/// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and would hide
-/// parts of renew's own words.
+/// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and hiding
+/// them would garble renew's own messages.
 fn add_config(text: &str, secrets: &mut Secrets) {
     let is_key = |line: &&str| line.trim_end().ends_with([':', '{', '[']);
     let is_word = |it: char| it.is_alphabetic() || "_-. \"':{[".contains(it);
@@ -93,7 +98,8 @@ fn add_config(text: &str, secrets: &mut Secrets) {
     secrets.join(of_env_file(&rest.collect::<Vec<_>>().join("\n")));
 }
 
-/// Adds the values of a decrypted file in any format of sops, and its name, which is a hash of them.
+/// Adds the values of a decrypted file in any format of sops. The file's name is added too, because
+/// it is a hash of those values.
 fn add_opened(place: &Path, secrets: &mut Secrets) {
     secrets.add(&place.file_name().unwrap_or_default().to_string_lossy());
     for line in read(place).lines() {

@@ -1,4 +1,10 @@
-//! Checks the `x-renew` of a service's stacks, and names file and line of what is wrong. Pure.
+//! Reads and checks `x-renew`, the block in which a compose file carries renew's settings for its
+//! stack. Pure.
+//!
+//! Compose accepts anything under an `x-` key, so a typing error would silently switch a safeguard
+//! off. Runs and `renew validate` therefore check each block, and name the file and line of a
+//! mistake. An error keeps the stacks of the service from changing. The *released* settings are
+//! those of the version that is deployed.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -22,6 +28,7 @@ pub(crate) struct Declaration<'a> {
     pub model: &'a Value,
     /// Its first compose file.
     pub file: &'a Path,
+    /// The files and lines at which `x-renew` is written.
     pub places: Option<&'a SettingsPlaces>,
     /// Its compose services, those of inactive profiles included; `None` if they are unknown.
     pub names: Option<&'a BTreeSet<String>>,
@@ -38,8 +45,8 @@ pub(crate) struct DeclaredSettings {
 }
 
 impl DeclaredSettings {
-    /// Reads the settings that a service of the configuration gets from its stacks. The `record` is
-    /// asked for only if there is a slip in a name.
+    /// Reads the settings that a service of the configuration gets from its stacks. `record` loads
+    /// the service's state, and is called only if a name or a block is misspelt or misplaced.
     pub fn read(
         service: &Service,
         stacks: &[Declaration<'_>],
@@ -104,8 +111,9 @@ impl DeclaredSettings {
         }
     }
 
-    /// Finds the entries of `per_service` that guard nothing. One that was wrong in the release already
-    /// only gets a warning, since it must not block a stack that has been running with it.
+    /// Finds the entries of `per_service` that name no compose service. An entry that was already
+    /// wrong in the deployed release only gets a warning, since it must not block a stack that has
+    /// been running with it.
     fn check_names(&mut self, stack: &Declaration<'_>, record: impl Fn() -> Record) {
         let Some((names, entries)) = stack.names.zip(stack.model[KEY]["per_service"].as_object())
         else {
@@ -132,7 +140,8 @@ impl DeclaredSettings {
         }
     }
 
-    /// A block that is misspelt or in the wrong place was not meant to go, so that of the release holds.
+    /// Keeps the block of the deployed release if git's block is misspelt or in the wrong place,
+    /// since its author did not mean to remove the settings.
     fn keep_released(&mut self, stack: &Declaration<'_>, record: &Record) {
         let released = record.settings.released.iter().find(|block| {
             block
@@ -180,7 +189,8 @@ impl DeclaredSettings {
         self.blocks.push(block);
     }
 
-    /// Checks what the parser cannot know of a value.
+    /// Checks what the parser cannot know from a value alone: that a health URL leads to the stack
+    /// itself, and that the stacks of a service agree on the settings that they share.
     fn fault_of(
         &self,
         stack: &Declaration<'_>,
@@ -233,7 +243,7 @@ fn finding((file, line): (&Path, usize), path: &str, problem: ValueError) -> Dia
     }
 }
 
-/// Helps with a `name` that is none of the compose services.
+/// Returns a hint for a `name` that is not a compose service: a similar name, or else all names.
 pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
     match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
         Some(near) => format!("did you mean {near:?}?"),
@@ -250,7 +260,8 @@ fn in_words(Diagnostic { file, line, path, message, .. }: &Diagnostic) -> String
     format!("{}:{line}: {path}: {message}", file.display())
 }
 
-/// Returns true if an address leads to the stack itself. A commit must not make renew ask anybody else.
+/// Returns true if a URL leads to a port that the stack publishes on loopback. A commit must not be
+/// able to make renew send requests anywhere else.
 fn is_published(model: Model<'_>, url: &str) -> bool {
     let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
     let Ok(uri) = url.parse::<ureq::http::Uri>() else { return false };

@@ -1,5 +1,9 @@
-//! All stacks of one service, from the cache or resolved again. If the target does not resolve, the
-//! last resolved model replaces it. That model may never have run, so it is not deployed.
+//! Resolves all stacks of one service at the start of a run. Their models (the output of
+//! `docker compose config`) come from the cache, or from compose if an input has changed.
+//!
+//! A broken commit must not stop healing. So if the commit to deploy does not resolve, the last
+//! model that did takes its place, and `fallen_back` says why. That model may never have run, so it
+//! is not deployed.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +59,7 @@ pub struct Stacks {
 }
 
 impl Stacks {
-    /// Stacks that have resolved, and have no limits.
+    /// Wraps stacks that have resolved, without the limits of `contained` or any settings.
     pub fn new(list: Vec<Stack>, env: Env) -> Stacks {
         Stacks {
             list,
@@ -137,7 +141,8 @@ impl Stacks {
             .with_rules(service, resolver, state, clients)
     }
 
-    /// Adds the limits of the host and the settings of the stacks.
+    /// Adds the limits of `contained` and the `x-renew` settings, and registers the secrets. An
+    /// error in the settings counts like a commit that does not resolve.
     fn with_rules(
         mut self,
         service: &Service,
@@ -171,10 +176,12 @@ impl Stacks {
         self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, place)));
     }
 
-    /// Converts a record into the planner's memory, with a description of each difference.
+    /// Converts a service's record into the planner's view of what was deployed (`Memory`), with a
+    /// description of how each definition differs from git's.
     ///
-    /// A definition counts as unchanged if only compose's version changed. So does an unfinished
-    /// rotation while the env file is unreadable, so that nothing restarts. Reads no disk.
+    /// A definition counts as unchanged if only compose's version changed. While the env file is
+    /// unreadable, so does a definition that has not yet received the last change of that file, so
+    /// that nothing restarts. Reads no disk.
     pub fn memory(&self, record: &Record) -> Memory {
         let mut memory = record.memory();
         for stack in &self.list {
@@ -185,7 +192,7 @@ impl Stacks {
                 let Some(old) = recorded.services.get(name) else { continue };
                 let Some(remembered) = past.services.get_mut(name) else { continue };
                 let definition = model.definition(value);
-                // A settled compose service needs none.
+                // The hash is lazy, because an unchanged compose service does not need it.
                 let hash = LazyCell::new(|| sha256(&definition.to_string()));
                 if old.unlike.is_some() && old.runs_as_declared(&hash) {
                     // Git now declares the definition that the container already had.
@@ -251,7 +258,7 @@ impl Stacks {
         all
     }
 
-    /// The same as a graph.
+    /// The dependencies between compose services, as a graph.
     pub(crate) fn dependencies(&self) -> Graph {
         Graph::new(&self.depends_on())
     }
@@ -267,12 +274,12 @@ impl Stacks {
         paths
     }
 
-    /// The paths of the host that their containers can write.
+    /// The paths of the host that the containers of the stacks can write.
     pub fn writable(&self) -> Vec<PathBuf> {
         self.list.iter().flat_map(|stack| writable(stack.model())).collect()
     }
 
-    /// The files of the repository that compose reads for them.
+    /// The files of the repository that compose reads for the stacks.
     pub fn inputs(&self) -> BTreeSet<String> {
         self.list.iter().flat_map(|stack| inputs_of_compose(&stack.resolved)).collect()
     }
@@ -335,8 +342,10 @@ struct CachePlace<'a> {
 }
 
 impl CachePlace<'_> {
-    /// Takes the model that another run has just resolved if it `holds`, and else one from `compose`. A failure
-    /// to store it is only logged, because a full disk must not prevent healing.
+    /// Returns a model that another run has just resolved, if `holds` finds it still valid, and
+    /// otherwise calls `compose`. A caller without the lock cannot write the cache, and leaves the
+    /// model in memory for the next caller. A failure to store the model is only logged, because a
+    /// full disk must not prevent healing.
     fn fill(
         self,
         clients: &Clients<'_>,
@@ -363,8 +372,9 @@ impl CachePlace<'_> {
     }
 }
 
-/// The mounts of a release that hold data, by their path in the container. A path that is gone has none
-/// to lose, and containers of another directory have their own guard.
+/// The mounts of a deployed compose service that hold data, by their path in the container. A host
+/// path that is gone has no data to lose. Containers that were made in another directory are left
+/// out, since a separate check protects their data.
 fn data_mounts(past: &ServiceRecord) -> BTreeMap<String, MountSource> {
     let mut mounts = BTreeMap::new();
     for (target, data) in written_at(&past.definition).filter(|_| past.elsewhere.is_none()) {

@@ -1,7 +1,9 @@
-//! Conversion of records from earlier versions of renew, so that an upgrade causes no drift.
+//! Completes records (the state files of services) that an earlier version of renew wrote, so that
+//! upgrading renew recreates no container.
 //!
 //! Those versions did not record executable bits, the targets of links, indirect mounts, or the
-//! variables behind configs and secrets. The present values are assumed for all of them.
+//! variables behind configs and secrets. A run would take each gap for a change, so it first fills
+//! the gaps with the present values. An entry without gaps is marked `whole`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -89,6 +91,8 @@ pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
         entry.definition.clone_from(known.definition);
         entry.definition_sha256.clone_from(&declared);
     }
+    // Add a missing file only if the definition is unchanged, since a new mount is a real change. A
+    // recorded file is updated if it only lacks the mark of an executable.
     let same = entry.definition_sha256 == declared;
     for (path, content) in known.files {
         let recorded = entry.files.get(path);

@@ -1,4 +1,6 @@
-//! Resolves stacks as the working tree has them, for `renew validate`. Changes nothing.
+//! Resolves stacks from the files as they are checked out, while a run resolves them in a private
+//! copy of a commit. `renew validate` uses this to check edits that are not committed yet, and
+//! `renew init` to find the host paths that a container of renew has to mount. Changes nothing.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -79,11 +81,13 @@ pub fn in_working_tree(
 pub(crate) struct HostPaths {
     /// The files that compose reads.
     pub inputs: BTreeSet<PathBuf>,
-    /// The paths that it mounts or builds from.
+    /// The paths that its stacks mount or build from.
     pub sources: BTreeSet<PathBuf>,
 }
 
-/// Finds them as far as it can, also for a stack whose inputs are out of sight.
+/// Finds the host paths of a service as far as possible. If compose cannot resolve a stack, for
+/// example because renew's container does not see one of its inputs, the mounts are read from the
+/// text of its files.
 ///
 /// # Errors
 /// Fails if compose is missing.
@@ -128,8 +132,9 @@ pub(crate) fn host_paths(
     Ok(paths)
 }
 
-/// Adds the untracked inputs in the working tree `top` to the paths outside it, as a scan of an
-/// export does. A missing one counts only in an untracked folder.
+/// Returns the paths outside the working tree `top`, plus the untracked inputs inside it, as a run
+/// finds them in its private copy of a commit. A missing file counts only if its folder is
+/// untracked.
 fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
     let NamedFiles { outside: mut reached, files } = named;
     let Some(tracked) = tracked else { return reached };
@@ -145,7 +150,7 @@ fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> R
     reached
 }
 
-/// Reads the settings of a service's stacks. Runs compose only if a file may have some.
+/// Reads the `x-renew` settings of a service's stacks. Runs compose only if a file may have some.
 ///
 /// # Errors
 /// Fails if compose is missing or cannot read a block.

@@ -1,5 +1,8 @@
-//! Keeps a checkout from redirecting a mount that exists already. Docker follows links at every
-//! start, so a new link reaches an old container that restarts. Changes nothing.
+//! Keeps a checkout from redirecting an existing mount of a contained service. Changes nothing.
+//!
+//! Suppose that `web` mounts `./site`, and a commit turns `site` into a link to `/etc`. Docker
+//! follows links at every start, so the old container would get `/etc` at its next restart, even if
+//! the new definition is refused. This check therefore runs before files are checked out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -60,7 +63,8 @@ pub fn refuse_redirected_mounts(
         };
         let name = service.name.as_str();
         for mount in &mounts {
-            // A project that no record has may be one whose first change is still under way.
+            // Skip the mounts of other services. A project that no service has recorded is checked,
+            // since it may be this service's, with its first deployment still under way.
             if owners.get(&mount.project).is_some_and(|owner| *owner != name) {
                 continue;
             }
@@ -95,8 +99,9 @@ impl LinksAfter {
         Ok(LinksAfter { replaced, of_commit })
     }
 
-    /// Follows `source`, and returns the first entry on its way that a container can replace, or
-    /// else its end, or `/` if it may lead anywhere. `None` if no link on the way changes.
+    /// Follows `source` through the links as they will be, and returns the path to judge: the first
+    /// component that a container can replace, or else the end, or `/` if the path may lead
+    /// anywhere. Returns `None` if no link on the way changes.
     fn redirected(&self, source: &Path, contained: &Contained) -> Option<PathBuf> {
         let (mut old_way, mut new_way) = (Vec::new(), Vec::new());
         follow_links(source, |entry| {

@@ -1,5 +1,8 @@
-//! Tells the projects and volumes that a contained service has a right to from those that a commit only
-//! names. Changes nothing.
+//! Decides which existing projects and volumes a contained service has a right to.
+//!
+//! A commit can set `name: bank` in its compose file, and would then get the volumes of that
+//! project. So a name from a commit proves nothing. What counts is that renew.json has chosen the
+//! project, or that the service has used the project or volume before. Changes nothing.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +15,7 @@ use crate::stacks::model::Model;
 use crate::stacks::stack::Stack;
 use crate::state::{Record, StateDir};
 
-/// The past of a service.
+/// The facts that show what a service has deployed and used so far.
 pub(super) struct Origin<'a> {
     pub service: &'a Service,
     pub record: &'a Record,
@@ -37,7 +40,8 @@ impl Origin<'_> {
         has_deployed(self.record, stack.project())
     }
 
-    /// Returns true if a new folder has the name of a project that another of `all` services has.
+    /// Returns true if the project of a stack is named after a discovered folder, has never been
+    /// deployed by this service, and belongs to another of `all` services.
     pub fn is_taken(&self, stack: &Stack, all: &[Service]) -> bool {
         let host = [crate::sys::env::hostname()];
         let mut others = all.iter().filter(|it| it.name != self.service.name && it.runs_on(&host));
@@ -52,8 +56,9 @@ impl Origin<'_> {
             })
     }
 
-    /// Returns true if the service has used a volume, or takes over a container that does. The data guard
-    /// judges a container of another folder.
+    /// Returns true if the service has used a volume, or is taking over an existing container that
+    /// mounts it. If that container was made in another folder, the data guard (the check against
+    /// leaving data behind) judges the change.
     pub fn has_used(&self, stack: &Stack, volume: &str) -> Result<bool, Problem> {
         if self.record.own_volumes.contains(volume) || volumes_of(self.record).contains(volume) {
             return Ok(true);
@@ -73,7 +78,8 @@ fn has_deployed(record: &Record, project: &str) -> bool {
         || record.quarantine.contains_key(project)
 }
 
-/// The volumes in the definitions of a record. Containers that were made otherwise may lack them.
+/// The volumes in the recorded definitions. A definition does not count if the containers were made
+/// from another, unknown one, since they may lack its volumes.
 pub(super) fn volumes_of(record: &Record) -> BTreeSet<String> {
     let begun = record.attempts.values().flat_map(|all| all.values()).map(|attempt| &attempt.goal);
     let all = record.services().map(|(_, past)| past).filter(|past| past.is_known()).chain(begun);

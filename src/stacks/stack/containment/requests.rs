@@ -1,5 +1,6 @@
-//! Lists what the stacks in the working tree request of the host, for `renew validate`. Changes
-//! nothing.
+//! Lists what the stacks of a contained service request of the host, such as paths or capabilities.
+//! `renew validate` does this for the working tree, so that a missing entry of `contained.allow`
+//! shows before a run refuses the change. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

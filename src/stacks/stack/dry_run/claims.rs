@@ -1,4 +1,6 @@
-//! Finds the published ports and container names that two stacks of one host claim. Pure.
+//! Finds the published ports and container names that two stacks of one host both want, for
+//! `renew validate --compose`. Compose sees one stack at a time, so it cannot tell that `shop` and
+//! `wiki` both publish port 80. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,12 +14,13 @@ use crate::stacks::model::Model;
 use crate::stacks::model::network::ports;
 use crate::sys::net::ports::Port;
 
-/// The claims of the stacks so far, by the words for what they claim.
+/// The ports and names that the stacks checked so far want, keyed by a phrase such as
+/// `port 80/tcp`.
 #[derive(Default)]
 pub(super) struct Claims(BTreeMap<String, Vec<Claim>>);
 
 struct Claim {
-    /// `None` for a name.
+    /// `None` for a container name.
     port: Option<Port>,
     compose_service: String,
     stack: PathBuf,
@@ -25,7 +28,8 @@ struct Claim {
 }
 
 impl Claims {
-    /// Adds those of a stack, and warns of each that an earlier stack has. A range gets one warning.
+    /// Adds the claims of a stack, and warns of each that an earlier stack has too. A range of
+    /// ports gets one warning. Values that come from stand-ins are left out.
     pub fn add(
         &mut self,
         service: &Service,
@@ -73,6 +77,7 @@ impl Claims {
 }
 
 impl Claim {
+    /// Returns true if both claims can be on the same host, and their ports (if any) overlap.
     fn meets(&self, other: &Claim) -> bool {
         let covers = |ours: &[HostGlob], theirs: &[HostGlob]| {
             ours.is_empty()

@@ -1,4 +1,7 @@
-//! A private copy of the files that a clone would commit, in which missing ones can be made up.
+//! A private copy of the files that a clone would commit, for `renew validate --compose`.
+//!
+//! The check has to make up files that only a host has, and must not write them into the user's
+//! clone. Ignored files are left out, so that a local `.env` cannot hide what a commit lacks.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,7 +26,7 @@ pub(crate) struct CloneCopy<'a> {
     space: TempDir,
     /// Stands for the top of the clone.
     pub root: PathBuf,
-    /// The paths in it, relative to `root`. A submodule that is not checked out is one path.
+    /// The paths in the copy, relative to `root`. A submodule that is not checked out is one path.
     pub files: BTreeSet<PathBuf>,
 }
 
@@ -56,7 +59,7 @@ impl<'a> CloneCopy<'a> {
         }
         match read_bounded(&original, BYTES_MAX) {
             Ok(content) => Files::OWN.write(&place, &without_ciphertext(file, content)),
-            // If compose needs a large or unreadable file, it meets the original.
+            // A large or unreadable file becomes a link, so compose reads the original if needed.
             Err(_) => Files::OWN.link(&original, &place),
         }
     }
@@ -81,7 +84,7 @@ impl<'a> CloneCopy<'a> {
         Files::OWN.create_dirs(&folder)
     }
 
-    /// The private folder around it.
+    /// The temporary folder that contains the copy.
     pub(super) fn space(&self) -> &Path {
         self.space.path()
     }
@@ -100,7 +103,8 @@ impl<'a> CloneCopy<'a> {
     }
 }
 
-/// An encrypted variable then counts as unset. A compose file stays, so that it cannot pass unread.
+/// Strips encrypted content from a file, so that an encrypted variable counts as unset. A compose
+/// file stays as it is, so that it cannot pass the check unread.
 fn without_ciphertext(file: &Path, content: Vec<u8>) -> Vec<u8> {
     let text = String::from_utf8_lossy(&content);
     let format = sops_format(&text);

@@ -1,4 +1,8 @@
-//! Has compose read one stack in the copy of a clone, again and again until nothing is left to make up.
+//! Has compose read one stack in the copy of a clone, for `renew validate --compose`.
+//!
+//! Compose fails on things that only a host has. After each try, the loop in `search` makes up what
+//! compose misses (a stand-in value for a variable, or an empty file), or swaps a stand-in that
+//! compose rejects, and tries again. An error that remains is traced to a file and line.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +23,7 @@ use crate::stacks::resolve::spec::DEADLINE;
 use crate::sys::disk::path::normal;
 use crate::text::yaml::lines;
 
-/// Compose reads one stack no more often. Each missing env file takes a try.
+/// The most tries for one stack. Each missing env file takes a try.
 const TRIES_MAX: usize = 300;
 
 /// One stack, and what has been made up for it.
@@ -36,13 +40,14 @@ pub(super) struct Reading<'a> {
 pub(super) struct Rejection {
     pub fault: Fault,
     pub finding: Box<Diagnostic>,
-    /// The reason why a host may not meet it.
+    /// The reason why a real host may not meet this error, if there is one.
     pub doubt: Option<String>,
 }
 
 impl<'a> Reading<'a> {
     pub fn new(compose: &'a Compose<'a>, copy: &'a CloneCopy<'a>, mut scope: Scope) -> Self {
-        // They come first for other env files to use, and last to replace a blank value.
+        // The stand-ins are listed twice: first so that other env files can use them, and last so
+        // that they replace a blank value.
         let stand_ins = vec![stand_in_file(copy)];
         scope.env_files = [stand_ins.clone(), scope.effective_env_files(), stand_ins].concat();
         let (root, temp) = (copy.root.clone(), copy.space());
@@ -56,11 +61,11 @@ impl<'a> Reading<'a> {
         self.scan.scope.files.first().unwrap_or(&self.scan.scope.directory)
     }
 
-    /// The model of the stack.
+    /// Returns the model of the stack, or the error that nothing made up could cure.
     pub fn resolve(&mut self) -> Result<Value, Rejection> {
         self.absent.clear();
         let result = self.search();
-        // Another stack that needs them has to miss them too.
+        // Remove the made-up files, so that another stack that needs them reports them too.
         self.absent.iter().for_each(|path| self.copy.remove(path.as_ref()));
         result.unwrap_or_else(|problem| {
             let finding = Box::new(Diagnostic::of_problem(self.main(), &problem));
@@ -126,7 +131,8 @@ impl<'a> Reading<'a> {
         Ok(())
     }
 
-    /// Supplies the env file that an error misses. Returns false if there is none, or that has not helped.
+    /// Creates an empty file for the missing env file that an error names. Returns false if the
+    /// error names none, or if the file has been made up before without success.
     fn make_up_file(&mut self, error: &str) -> Result<bool, Problem> {
         let missing = foreign::missing_file(error).filter(|it| self.is_env_file(it.as_ref()));
         let Some(path) = foreign::missing_env_file(error).or(missing) else { return Ok(false) };
@@ -137,7 +143,8 @@ impl<'a> Reading<'a> {
         if self.copy.write(&self.scan.scope.directory.join(path), "").is_ok() {
             return Ok(true);
         }
-        // Nothing is written outside the copy, so its compose files get paths within it.
+        // The path leads out of the copy, where nothing may be written. So rewrite the copied
+        // compose files to name a path inside the copy.
         for (file, text) in &self.sources.texts {
             let mut rows = Vec::from_iter(lines(text).map(str::to_owned));
             for (_, named) in self.sources.scalars().filter(|(it, _)| it == file) {
@@ -155,7 +162,8 @@ impl<'a> Reading<'a> {
         Ok(true)
     }
 
-    /// Compose does not say so of the env file of an `include`.
+    /// Returns true if `path` is the env file of an `include`, which compose's error does not call
+    /// an env file.
     fn is_env_file(&self, path: &Path) -> bool {
         self.sources.scalars().any(|(_, it)| {
             it.keys == ["include", "env_file"]
@@ -191,7 +199,8 @@ impl<'a> Reading<'a> {
         finding(file.unwrap_or(self.main()), line, problem).because(&Cause::ComposeConfig)
     }
 
-    /// Finds the usual causes of broken YAML, for which a parser names some line `near` them.
+    /// Looks for the usual causes of broken YAML, a conflict marker or a tab, since the parser only
+    /// names some line `near` them. Returns the line and a prefix for the message.
     fn slip(&self, file: &Path, near: usize) -> (usize, &'static str) {
         let texts = self.sources.texts.iter().filter(|(it, _)| it == file);
         for (number, line) in (1_usize..).zip(texts.flat_map(|(_, text)| lines(text))) {

@@ -1,4 +1,7 @@
-//! The files that compose reads for a stack, and the places in them that its errors mean.
+//! The texts of the files that compose reads for a stack, for `renew validate --compose`.
+//!
+//! An error of compose often names a key or a value, but no line. This module finds the file and
+//! line that the error is about, and hides the values of env files before a message is shown.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -16,7 +19,7 @@ use crate::text::yaml::{Scalar, Yaml};
 #[derive(Default)]
 pub(super) struct Sources {
     pub texts: Vec<(PathBuf, String)>,
-    /// The compose files among them.
+    /// The compose files among `texts`, parsed.
     pub documents: Vec<(PathBuf, Yaml)>,
 }
 
@@ -48,7 +51,8 @@ impl Sources {
         named.max_by_key(|file| (error.rfind(&*file.to_string_lossy()), file.as_os_str().len()))
     }
 
-    /// The deepest key that an error names, else the only value that it ends with.
+    /// Finds the place that an error is about: the deepest key that the error names, or else the
+    /// only value that contains the error's last word.
     pub fn meant(&self, error: &str) -> Option<(&Path, &Scalar)> {
         let blamed = self.blamed(error);
         let all = || self.scalars().filter(|(file, _)| blamed.is_none_or(|it| it == *file));
@@ -74,7 +78,7 @@ impl Sources {
     }
 }
 
-/// The keys of a value that tell it from others.
+/// The keys on the path to a value, without `services` and `<<`, which identify nothing.
 pub(super) fn own_keys(scalar: &Scalar) -> impl Iterator<Item = &str> {
     scalar.keys.iter().map(String::as_str).filter(|key| !["services", "<<"].contains(key))
 }

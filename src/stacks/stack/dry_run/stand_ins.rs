@@ -1,4 +1,9 @@
-//! Values for the variables that only a host has. One that compose rejects gives way to another. Pure.
+//! Makes up values (*stand-ins*) for variables that only a host has, so that
+//! `renew validate --compose` can check the rest of a stack. Pure.
+//!
+//! A value must fit its place: `${PORT}` needs a number, and `${TIMEOUT}` a duration. If compose
+//! rejects a stand-in, the next form is tried. The values are unusual, such as 61001, so that they
+//! can be recognised in an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +16,7 @@ use crate::stacks::resolve::unset_variables::references;
 use crate::text::dotenv::value_of;
 use crate::text::yaml::Scalar;
 
-/// The keys that take only certain words (compose-spec.json), each with one of those.
+/// The keys that take only certain words (compose-spec.json), each with a valid word.
 #[rustfmt::skip] // A table.
 const WORDS: &[(&str, &str)] = &[
     ("pull_policy", "always"), ("condition", "service_started"), ("protocol", "tcp"),
@@ -34,12 +39,14 @@ struct StandIn {
 }
 
 impl StandIns {
-    /// Adds one for each variable that compose's `output` misses. Returns false if none is new.
+    /// Adds a stand-in for each variable that compose's `output` reports as unset. Returns false if
+    /// there is no new variable.
     pub fn add_missing(&mut self, output: &str, sources: &Sources) -> bool {
         let required = required_variables(output);
         let mut names = BTreeSet::from_iter(output.lines().filter_map(unset_variable));
         names.extend(required.iter().map(String::as_str));
-        // Compose names these one at a time, and not safely if an env file requires them.
+        // Find required variables (`${NAME:?}`) in the texts too. Compose names them only one at a
+        // time, and a name in an error about an env file may be part of a password.
         for (_, text) in &sources.texts {
             names.extend(references(text).filter(|name| {
                 [":?", "?"].iter().any(|mark| text.contains(&format!("${{{name}{mark}")))
@@ -100,19 +107,21 @@ impl StandIns {
             .map(|(name, _)| name)
     }
 
-    /// The names that compose files use. Any other may be a part of a password.
+    /// The names of the variables that compose files use. Any other name comes from an env file,
+    /// and may be the part of a password that follows a `$`.
     pub fn public_names(&self, sources: &Sources) -> Vec<&str> {
         self.0.keys().map(String::as_str).filter(|it| uses(it, sources).next().is_some()).collect()
     }
 
-    /// The text of an env file that sets them.
+    /// The text of an env file that sets all stand-ins.
     pub fn env_text(&self) -> String {
         self.0.iter().map(|(name, it)| format!("{name}={}\n", it.value)).collect()
     }
 }
 
 impl StandIn {
-    /// After the `guess` come a port, a path, a duration, an address and a small number.
+    /// A stand-in that tries the `guess` first, and then a port, a path, a duration, an address and
+    /// a small number.
     fn of_any_form(index: usize, guess: Option<String>) -> StandIn {
         let (number, host) = (61_001 + index, 100 + index % 100);
         let forms = format!("{number} /{number} {number}s 127.62.0.{host} 73");
@@ -126,7 +135,7 @@ fn uses<'s>(name: &str, sources: &'s Sources) -> impl Iterator<Item = &'s Scalar
     scalars.filter(move |it| references(&it.value).any(|used| used == name))
 }
 
-/// The value that a variable needs in this place, if it cannot be made up.
+/// The value that a variable needs in this place, if an arbitrary value will not do there.
 fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s str> {
     let key = place.keys.last()?;
     let before = &place.value[..place.value.find(name)?];
@@ -135,7 +144,7 @@ fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s 
         ("ports", port) if port.ends_with('/') => Some("tcp"),
         ("depends_on", "") | ("network_mode", "service:") => {
             sources.documents.iter().find_map(|(_, yaml)| {
-                // One that needs no other closes no circle.
+                // Pick a compose service that depends on no other, so that no cycle arises.
                 yaml.keys(&["services"]).into_iter().find(|service| {
                     let ties = ["depends_on", "network_mode", "links", "profiles", "extends", "<<"];
                     !yaml.keys(&["services", service]).iter().any(|it| ties.contains(it))
