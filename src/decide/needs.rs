@@ -133,7 +133,7 @@ impl Graph {
     }
 
     /// The other compose services that `key` needs by these `edges`, at any distance.
-    pub fn needed_by(&self, key: &ServiceKey, edges: &[Edge]) -> Keys {
+    pub fn dependencies_of(&self, key: &ServiceKey, edges: &[Edge]) -> Keys {
         let mut needed = closure([key.clone()], |next| self.targets(next, edges));
         needed.remove(key);
         needed
@@ -176,7 +176,7 @@ mod tests {
             (&[DependsOn, Names], "db pool", "db pool"),
             (&[Names], "", "db pool"),
         ] {
-            assert_eq!(graph.needed_by(&key("web"), edges), keys(needed), "{edges:?}");
+            assert_eq!(graph.dependencies_of(&key("web"), edges), keys(needed), "{edges:?}");
             assert_eq!(graph.needing(&key("web"), edges), keys(needing), "{edges:?}");
         }
         assert_eq!(graph.adjacent(&key("pool"), &[DependsOn, Names]), keys("db web"));

@@ -97,7 +97,7 @@ impl DataTies {
             let serves_it = is_named_back && all.is_owner(key) && !all.is_owner(other);
             other == key
                 || serves_it
-                || all.graph.needed_by(other, &[Edge::DependsOn]).contains(key)
+                || all.graph.dependencies_of(other, &[Edge::DependsOn]).contains(key)
         });
         kept
     }

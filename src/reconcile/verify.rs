@@ -44,7 +44,7 @@ use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, j
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::health::checks::overlook;
+use crate::reconcile::observe::health::checks::hide_waived_check;
 use crate::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
 use subject::Subject;
@@ -241,7 +241,7 @@ impl Inspector {
                     "somebody else works on this stack",
                 )));
             };
-            overlook(&subject.setting.checks, &subject.setting.key, &mut inspected);
+            hide_waived_check(&subject.setting.checks, &subject.setting.key, &mut inspected);
             self.has_health_checks |= inspected.health.is_some();
             match self.check_container(clients, subject, &inspected, period)? {
                 Some(Verdict::Good) => {}

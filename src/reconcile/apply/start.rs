@@ -65,7 +65,7 @@ pub(super) fn held_up(
 ) -> Option<String> {
     let hook = running.iter().find(|hook| {
         let needs =
-            work.apply.initial_state.dependencies.needed_by(&hook.key(), &[Edge::DependsOn]);
+            work.apply.initial_state.dependencies.dependencies_of(&hook.key(), &[Edge::DependsOn]);
         is_disturbed_by(hook, &needs, action)
     })?;
     Some(still_running(&hook.name))

@@ -341,7 +341,7 @@ mod tests {
     use super::{Schedule, age_max};
 
     #[test]
-    fn a_look_lasts_a_fifth_of_the_period_and_at_most_30_s() {
+    fn a_poll_lasts_a_fifth_of_the_period_and_at_most_30_s() {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000) + TimeDelta::seconds(61);
         for (schedule, expected_ms) in [
             ("@every 1s", 200),

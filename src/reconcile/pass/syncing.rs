@@ -62,7 +62,7 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
         clients.awaits_download.set(false);
         let earlier = std::mem::replace(&mut synced, one_pass(clients, request));
         if let (Synced::Done(earlier), Synced::Done(report)) = (earlier, &mut synced) {
-            keep_healing(earlier, report);
+            carry_over_healed(earlier, report);
         }
     }
     synced
@@ -70,7 +70,7 @@ pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
 
 /// Carries the changes of an `earlier` pass, which healed during a download, into the `later`
 /// report. A service that was healed would otherwise be reported as merely `ok`.
-fn keep_healing(earlier: Report, later: &mut Report) {
+fn carry_over_healed(earlier: Report, later: &mut Report) {
     for healed in earlier.services.into_iter().filter(|it| it.result == Some(Outcome::Changed)) {
         let same = later.services.iter_mut().find(|it| it.name == healed.name);
         if let Some(idle) = same.filter(|it| it.result == Some(Outcome::Ok)) {

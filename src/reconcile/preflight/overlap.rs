@@ -87,7 +87,7 @@ impl OverlapCheck<'_> {
             .or_else(|| self.changed_file(key, stack, wanted, old))
             .or_else(|| self.hands_over(key).then_some(StopsFirst::Handover))
             .or_else(|| (!serves).then_some(StopsFirst::NothingServes))
-            .or_else(|| self.undoes_silence(key, stack).then_some(StopsFirst::SilentUrl)))
+            .or_else(|| self.follows_silent_url(key, stack).then_some(StopsFirst::SilentUrl)))
     }
 
     /// Finds a fixed address that a new container takes over with a network that was joined by hand.
@@ -152,7 +152,7 @@ impl OverlapCheck<'_> {
     /// Returns true for the rollback of a change after which `local_url` was silent. A proxy may
     /// have kept the old address, and may find the container there again if the failed one stops
     /// first.
-    fn undoes_silence(&self, key: &ServiceKey, stack: &Stack) -> bool {
+    fn follows_silent_url(&self, key: &ServiceKey, stack: &Stack) -> bool {
         let failed = self.observation.record.last_quarantine(key);
         stack.recorded.contains(&key.service)
             && failed.is_some_and(|entry| Cause::from_key(&entry.reason) == Cause::LocalUrl)

@@ -37,7 +37,7 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::state::Record;
 use crate::wait::{LockWait, Resumable};
 use handover::{PredictRun, TakerWait};
-use way_back::{Clearing, WayBack};
+use way_back::{RestorePlan, WayBack};
 
 /// The progress of the step, which is kept while a check waits. Passed checks are not repeated.
 #[derive(Default)]
@@ -55,7 +55,7 @@ pub enum Course {
     /// instead. An image of that release is missing and has to be pulled first.
     PullAgain(Box<Pulling>),
     /// Data has to be restored from a snapshot first.
-    Restore(Box<Clearing>),
+    Restore(Box<RestorePlan>),
     /// A rollback or a restore is blocked, so the run needs a plan without it.
     NoWayBack,
 }
@@ -110,7 +110,7 @@ impl Admission {
                     };
                     plan.vetoes.add_services(Source::Preflight, impossible);
                     let foreseen = |other: &_| succession::foreseen(scope.cx, other, predict_run);
-                    writers::veto_lasting(scope, plan, tried, foreseen)?;
+                    writers::veto_waits_for_person(scope, plan, tried, foreseen)?;
                     succession::await_renamed(scope, plan, predict_run);
                     plan.vetoes.spare_updates(&plan.actions);
                 }

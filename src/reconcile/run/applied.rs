@@ -53,7 +53,7 @@ pub struct Applied {
     pub stopped: Vec<Container>,
     /// Who uses the data of a snapshot or a restore, and the containers that stopped for it. The
     /// containers have their old addresses, which are those that the proxies know.
-    pub vacated: Option<(DataTies, Vec<Container>)>,
+    pub stopped_for_data: Option<(DataTies, Vec<Container>)>,
     /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,
     /// Files that are not as the target has them after the move.

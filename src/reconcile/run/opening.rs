@@ -78,7 +78,7 @@ pub fn open(
 fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let mut observed_target = ObservedTarget::take(scope, record)?;
     if !scope.is_inner()
-        && observed_target.hangs_on_secrets(record)
+        && observed_target.needs_fresh_secrets(record)
         && kept_output::discard(scope.name(), &scope.cx.resolver, scope.cx.clients)
     {
         observed_target = ObservedTarget::take(scope, record)?;
@@ -143,7 +143,7 @@ impl ObservedTarget {
     /// date. That is good enough to find that nothing has changed. Fresh output is needed before
     /// new containers get other values than the present ones have, and before the state of
     /// approvals changes.
-    fn hangs_on_secrets(&self, record: &Record) -> bool {
+    fn needs_fresh_secrets(&self, record: &Record) -> bool {
         let ObservedTarget { target, observation, .. } = self;
         if target.service.env_check_every.is_zero() {
             return false;

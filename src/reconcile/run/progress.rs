@@ -102,7 +102,7 @@ impl Progress {
 
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
-        if self.applied.vacated.is_some() || !record.data.held.is_empty() {
+        if self.applied.stopped_for_data.is_some() || !record.data.held.is_empty() {
             restarts::after_error(scope, &self.plan, record);
         }
         self.stage = match self.stage {

@@ -114,14 +114,14 @@ pub fn quarantine(
         }
     }
     record.attempts.retain(|_, services| !services.is_empty());
-    untie(plan, applied, failure, &mut record);
+    drop_stale_companions(plan, applied, failure, &mut record);
     // A change may have moved a compose service here from another directory. Its old version has to
     // know which of its mounts to use.
     for key in culprits.keys().chain(companions).filter(|key| current.has_moved_over(key)) {
         record.keep_old_places(key);
     }
     record.went_back = true;
-    order_data(scope, failure, &mut record);
+    schedule_restore(scope, failure, &mut record);
 
     let name = scope.name();
     let mut summary = format!("{} failed", names(culprits.keys()));
@@ -143,7 +143,7 @@ pub fn quarantine(
 /// `db` again, and `web` has failed again, but this time `db` stays. Its old entry still names
 /// `web` as its culprit, so the new failure would make `db` wait once more. Some of the changes
 /// that are to stay would then be undone without the others.
-fn untie(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record) {
+fn drop_stale_companions(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record) {
     let Failure { culprits, companions, .. } = failure;
     for action in &applied.tried {
         let key = action.key();
@@ -172,7 +172,7 @@ fn untie(plan: &Plan, applied: &Applied, failure: &Failure, record: &mut Record)
 /// the snapshots may become a last resort, which is restored only if the old version fails on the
 /// present data. That needs an explicit `on_failure: "rollback"` for every culprit, and that all
 /// changed users of the data go back or are completed one-shots.
-fn order_data(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
+fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
     let Failure { culprits, companions, with_data, data } = failure;
     let goes_back = |key: &ServiceKey| culprits.contains_key(key) || companions.contains(key);
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);

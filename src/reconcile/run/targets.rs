@@ -182,7 +182,7 @@ impl Target {
             target.wait_as_a_whole(scope, record, &Why::Download);
         }
         target.read_desired(scope);
-        target.let_finish(scope, record)?;
+        target.exempt_unfinished(scope, record)?;
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
@@ -301,7 +301,7 @@ impl Target {
     /// Exempts the compose services with an `unfinished` change from a wait of the whole service,
     /// by giving each of the others a wait of its own. For example, a window that closes must not
     /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
-    fn let_finish(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+    fn exempt_unfinished(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         let why = match self.waiting.of_all() {
             None | Some(Why::Unusable(_)) => return Ok(()),
             Some(Why::Build) if !scope.is_rollback() => return Ok(()),
@@ -440,7 +440,7 @@ impl Target {
 
     /// All direct and indirect dependencies of a compose service, also in other stacks.
     pub fn dependencies_of(&self, key: &ServiceKey) -> BTreeSet<ServiceKey> {
-        self.graph().needed_by(key, DECLARED)
+        self.graph().dependencies_of(key, DECLARED)
     }
 
     /// The first dependency of a compose service that is among the `failed`.

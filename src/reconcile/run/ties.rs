@@ -72,7 +72,7 @@ pub fn describe(
             && !demands_rollback(scope, &one.key);
         change.all.insert(one.key.clone());
         change.worth_keeping.extend(is_worth_keeping.then(|| one.key.clone()));
-        let needed = dependencies.needed_by(&one.key, &[Edge::DependsOn]);
+        let needed = dependencies.dependencies_of(&one.key, &[Edge::DependsOn]);
         change.ties.add(&one.key, Edge::DependsOn, needed);
         for other in versions.iter().filter(|other| other.key != one.key) {
             let containers = other.containers.iter().copied();
@@ -164,7 +164,7 @@ pub fn may_use_a_database(
     let Ok(neighbours) = scope.cx.clients.observed_containers(&key.project) else {
         return true;
     };
-    let needed = dependencies.needed_by(key, &[Edge::DependsOn]);
+    let needed = dependencies.dependencies_of(key, &[Edge::DependsOn]);
     let mut variables = definition["environment"].as_object().into_iter().flatten();
     let others = neighbours.into_iter().filter(|other| !other.belongs_to(key));
     variables.any(|(name, _)| is_database_address(name))

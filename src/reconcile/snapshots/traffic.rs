@@ -120,7 +120,7 @@ impl Traffic {
     /// The contact, up to the last poll, between a `watched` container and an `other` one that has these
     /// `addresses` in their common networks.
     pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
-        if !self.has_one_life(other) {
+        if !self.has_run_without_restart(other) {
             return Contact::Unknown;
         }
         if self.peers(&watched.id).any(|peer| addresses.contains(&peer)) {
@@ -140,12 +140,12 @@ impl Traffic {
     /// last poll.
     pub fn has_all_peers(&self, watched: &Inspected) -> bool {
         let is_whole = |table: &Table| Some(table.read_at) >= self.polled_at && !table.has_gap;
-        self.tables.get(&watched.id).is_some_and(is_whole) && self.has_one_life(watched)
+        self.tables.get(&watched.id).is_some_and(is_whole) && self.has_run_without_restart(watched)
     }
 
     /// Returns true if a container runs and has not stopped since the snapshot. A restart empties
     /// its table, and may give it a new address.
-    fn has_one_life(&self, container: &Inspected) -> bool {
+    fn has_run_without_restart(&self, container: &Inspected) -> bool {
         container.has_process() && container.finished_at <= Some(self.since)
     }
 }

@@ -96,7 +96,7 @@ pub fn waived_check(
         return Ok(None);
     }
     let seen = clients.engine()?.inspect(&container.id)?;
-    let check = seen.and_then(|mut seen| checks::overlook(checks, &key, &mut seen));
+    let check = seen.and_then(|mut seen| checks::hide_waived_check(checks, &key, &mut seen));
     let command = check.as_ref().map(checks::name_of);
     Ok(command.map(|it| format!("the health check of {} ({it}) has never passed", key.service)))
 }

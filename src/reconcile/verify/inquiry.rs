@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use super::readiness::Recollection;
+use super::readiness::ReadinessHistory;
 use crate::decide::verdict::excuse::Excuse;
 
 /// The time between two polls of the neighbours of a container that does not crash meanwhile.
@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(700);
 /// The memory of the earlier polls of the neighbours.
 #[derive(Default)]
 pub(super) struct Inquiry {
-    pub recollection: Recollection,
+    pub recollection: ReadinessHistory,
     /// The monotonic time from which the next poll is due.
     next: Duration,
     /// True if a neighbour was down or not ready at the last poll.

@@ -27,7 +27,7 @@ use std::ops::Range;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::idleness::working_for;
-use super::readiness::{self, Recollection};
+use super::readiness::{self, ReadinessHistory};
 use super::standing::Caller;
 use crate::clients::Clients;
 use crate::decide::needs::{Edge, Graph};
@@ -43,7 +43,7 @@ use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::observe::condition::was_stopped;
-use crate::reconcile::observe::health::checks::overlook;
+use crate::reconcile::observe::health::checks::hide_waived_check;
 use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::storage::data::written_by;
@@ -86,7 +86,7 @@ impl Setting {
             changed.map(|other| (other.clone(), Relation::ChangedToo)).into_map();
         for (others, relation) in [
             (dependencies.needing(key, &[Edge::DependsOn]), Relation::Dependent),
-            (dependencies.needed_by(key, &[Edge::DependsOn]), Relation::Dependency),
+            (dependencies.dependencies_of(key, &[Edge::DependsOn]), Relation::Dependency),
         ] {
             relations.extend(others.into_iter().map(|other| (other, relation)));
         }
@@ -125,7 +125,7 @@ impl Neighbours {
         clients: &Clients<'_>,
         failing: &Inspected,
         setting: &Setting,
-        mut earlier: Option<&mut Recollection>,
+        mut earlier: Option<&mut ReadinessHistory>,
     ) -> Result<Neighbours, Problem> {
         if let Some(earlier) = &mut earlier {
             earlier.idleness.read(clients)?;
@@ -196,7 +196,7 @@ impl Poll<'_> {
         &self,
         container: &Container,
         signalled: Option<DateTime<Utc>>,
-        earlier: Option<&mut Recollection>,
+        earlier: Option<&mut ReadinessHistory>,
     ) -> Result<Option<Neighbour>, Problem> {
         let Poll { clients, setting, .. } = *self;
         let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
@@ -204,7 +204,7 @@ impl Poll<'_> {
         if seen.state == State::Exited && self.was_own_stop(container) {
             return Ok(None);
         }
-        overlook(&setting.checks, &container.key(), &mut seen);
+        hide_waived_check(&setting.checks, &container.key(), &mut seen);
         let log = exits(clients, &seen, None)?;
         let Some(mut state) = state_of(clients, &seen, &log, signalled)? else { return Ok(None) };
         let mut relation = setting.relation(&container.key());
@@ -249,7 +249,7 @@ impl Poll<'_> {
         (container, seen): (&Container, &Inspected),
         standing: Standing,
         since: DateTime<Utc>,
-        earlier: Option<&mut Recollection>,
+        earlier: Option<&mut ReadinessHistory>,
     ) -> Result<Readiness, Problem> {
         let Poll { clients, setting, .. } = *self;
         let origin = self.origin(container, seen);

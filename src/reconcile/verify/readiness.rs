@@ -60,14 +60,14 @@ pub(super) fn ports(
 /// The evidence from the earlier polls of a watch. It has to be kept here, because the engine
 /// remembers only five health checks, and nothing records when a port was opened.
 #[derive(Default)]
-pub(super) struct Recollection {
+pub(super) struct ReadinessHistory {
     first: BTreeMap<Start, Readiness>,
     /// The neighbours that have had their first poll.
     seen: BTreeSet<Start>,
     pub idleness: Idleness,
 }
 
-impl Recollection {
+impl ReadinessHistory {
     /// The earliest evidence that a neighbour has come up since its `start`, given the `proof` of
     /// the present poll. If that proof is idleness, `group` finds the containers to measure, or
     /// returns `None` if it cannot see them all.
@@ -103,14 +103,14 @@ mod tests {
     use chrono::TimeDelta;
 
     use super::Readiness::{Probable, Proven};
-    use super::{ContainerId, DateTime, Proof, Recollection};
+    use super::{ContainerId, DateTime, Proof, ReadinessHistory};
 
     #[test]
     fn a_neighbour_that_was_seen_without_its_port_is_a_full_excuse() {
         let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
         let start = (ContainerId("a".to_owned()), at(0));
         for (first, expected) in [(Proof::Port, Probable(at(1))), (Proof::Missing, Proven(at(2)))] {
-            let mut polls = Recollection::default();
+            let mut polls = ReadinessHistory::default();
             let mut poll =
                 |proof, time| polls.readiness(start.clone(), proof, at(time), || Ok(None));
             poll(first, 1).unwrap();

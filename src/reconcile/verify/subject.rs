@@ -19,7 +19,7 @@ use crate::decide::verdict::excuse::ChangeTimes;
 use crate::decide::verdict::exits::{DELAY_RESET, Habit};
 use crate::docker::engine::{ContainerId, HealthStatus, State};
 use crate::problem::Problem;
-use crate::reconcile::observe::health::checks::overlook;
+use crate::reconcile::observe::health::checks::hide_waived_check;
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::{Observation, listeners};
 use crate::state::StateDir;
@@ -112,7 +112,7 @@ impl InitialState {
             };
             let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { continue };
             let Some((created, started)) = seen.created.zip(seen.started_at) else { continue };
-            overlook(&checks, key, &mut seen);
+            hide_waived_check(&checks, key, &mut seen);
             let known = baseline.exits.get(&seen.id.0);
             let mut log = exits(clients, &seen, known.cloned())?;
             log.assume(baseline.habit(key));

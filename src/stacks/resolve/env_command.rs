@@ -46,7 +46,7 @@ pub fn env_of(
     let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
-        kept_output::or_ask(service, resolver, clients, || {
+        kept_output::cached_or_run(service, resolver, clients, || {
             printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
         })
     });

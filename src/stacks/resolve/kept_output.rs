@@ -19,7 +19,7 @@ use crate::sys::sha256::sha256;
 use crate::sys::threads::mutex::locked;
 
 /// Returns the kept output if it is still valid. Otherwise calls `ask`, and keeps its output.
-pub(super) fn or_ask(
+pub(super) fn cached_or_run(
     service: &Service,
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,

@@ -32,7 +32,7 @@ const GIT_DEADLINE: Duration = Duration::from_secs(60);
 type Lists = BTreeMap<String, Vec<String>>;
 
 /// A git tree with its paths and the targets of its symbolic links.
-pub(super) struct Snapshot<'a> {
+pub(super) struct ListedTree<'a> {
     pub id: &'a str,
     pub listing: &'a Listing,
     pub links: BTreeMap<String, PathBuf>,
@@ -62,7 +62,7 @@ impl Choices<'_> {
     ///
     /// # Errors
     /// Fails if git cannot read the target or the index.
-    pub fn of(&self, target: &Snapshot<'_>) -> Result<BTreeMap<String, Choice>, Problem> {
+    pub fn of(&self, target: &ListedTree<'_>) -> Result<BTreeMap<String, Choice>, Problem> {
         let paths = self.candidates(target);
         let lists = self.lists(target, &paths)?;
         let ignored = self.ignored_lists(&lists)?;
@@ -121,7 +121,7 @@ impl Choices<'_> {
 
     /// Lists the folders that may be stacks: `discover` selects them, no entry written out in
     /// renew.json has them, and an `.env` or a YAML file lies in or below them.
-    fn candidates(&self, target: &Snapshot<'_>) -> BTreeSet<String> {
+    fn candidates(&self, target: &ListedTree<'_>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         for entry in target.listing.entries().filter(|it| it.kind != EntryKind::LeftOut) {
             let file = Path::new(entry.path);
@@ -144,7 +144,7 @@ impl Choices<'_> {
     }
 
     /// Reads the `COMPOSE_FILE` in the `.env` of each folder, with one git process for all.
-    fn lists(&self, tree: &Snapshot<'_>, folders: &BTreeSet<String>) -> Result<Lists, Problem> {
+    fn lists(&self, tree: &ListedTree<'_>, folders: &BTreeSet<String>) -> Result<Lists, Problem> {
         let mut files = BTreeMap::new();
         for folder in folders {
             let file = self.git.base().join(folder).join(ENV);
@@ -196,12 +196,12 @@ impl Choices<'_> {
             Err(_) => return Ok(present.clone()),
         };
         let links = self.git.links(&listing)?;
-        let tree = Snapshot { id: &self.old.tree, listing: &listing, links };
+        let tree = ListedTree { id: &self.old.tree, listing: &listing, links };
         self.lists(&tree, &present.keys().cloned().collect())
     }
 }
 
-impl Snapshot<'_> {
+impl ListedTree<'_> {
     /// Lists each path that leads to one of `folders`, directly or through a link, together with
     /// that folder. Repositories often have a folder for each host that is made of links to shared
     /// stacks.

@@ -21,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::choices::{Choices, Snapshot};
+use super::choices::{Choices, ListedTree};
 use super::evidence::EngineEvidence;
 use super::outlines::{Outlines, file_at};
 use super::target::TargetChoice;
@@ -166,7 +166,7 @@ impl Folders<'_> {
     ) -> Result<Catalogue, Problem> {
         let links =
             if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
-        let target = Snapshot { id: &self.choice.target.tree, listing, links };
+        let target = ListedTree { id: &self.choice.target.tree, listing, links };
         let mut found = Catalogue::of_folders(self.stack_folders(&target));
         if self.config.discovers() {
             for (folder, choice) in choices.of(&target)? {
@@ -189,12 +189,12 @@ impl Folders<'_> {
             return None;
         }
         let listing = git::objects::tree::list(self.git, &head.tree).ok()?;
-        let tree = Snapshot { id: &head.tree, listing: &listing, links: BTreeMap::new() };
+        let tree = ListedTree { id: &head.tree, listing: &listing, links: BTreeMap::new() };
         Some(Catalogue::of_folders(self.stack_folders(&tree)))
     }
 
     /// Lists the folders below `repo.dir` that are stacks by the names of their files.
-    fn stack_folders(&self, tree: &Snapshot<'_>) -> BTreeMap<String, StackFolder> {
+    fn stack_folders(&self, tree: &ListedTree<'_>) -> BTreeMap<String, StackFolder> {
         let listing = tree.listing;
         let listed =
             self.config.discovery.entries.iter().flat_map(|entry| &entry.files).map(String::as_str);
@@ -226,7 +226,7 @@ impl Folders<'_> {
     /// `before` stays a stack whatever it contains, so that a typing error takes nothing down.
     fn add_stack_files(
         &self,
-        Snapshot { listing, links, .. }: &Snapshot<'_>,
+        ListedTree { listing, links, .. }: &ListedTree<'_>,
         before: &BTreeMap<String, StackFolder>,
         found: &mut Catalogue,
     ) -> Result<(), Problem> {

@@ -10,7 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::torn::Witness;
+use super::torn::TornFileScan;
 use crate::clients::Clients;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
@@ -110,8 +110,8 @@ impl Repository<'_> {
         StateDir::at(self.state_dir)
     }
 
-    pub(super) fn witness<'w>(&'w self, lock: &'w Lock) -> Witness<'w> {
-        Witness { clients: self.clients, state: self.state(), git: self.git, lock }
+    pub(super) fn witness<'w>(&'w self, lock: &'w Lock) -> TornFileScan<'w> {
+        TornFileScan { clients: self.clients, state: self.state(), git: self.git, lock }
     }
 
     fn recover(&self, lock: Lock) -> Lock {

@@ -22,14 +22,14 @@ use crate::sys::disk::lock::Lock;
 use crate::sys::time::marks::host_booted_at;
 
 /// Searches for containers that have started on torn files, under the repository lock.
-pub(super) struct Witness<'a> {
+pub(super) struct TornFileScan<'a> {
     pub clients: &'a Clients<'a>,
     pub state: StateDir,
     pub git: &'a Git<'a>,
     pub lock: &'a Lock,
 }
 
-impl Witness<'_> {
+impl TornFileScan<'_> {
     /// Looks for torn files among the `differences` of a tree on its way between two `commits`.
     pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
         let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
@@ -47,7 +47,7 @@ impl Witness<'_> {
     }
 
     fn try_note(&self, torn: &[PathBuf]) -> Result<(), Problem> {
-        let (Witness { clients, state, lock, .. }, top) = (self, self.git.top());
+        let (TornFileScan { clients, state, lock, .. }, top) = (self, self.git.top());
         let known = torn_files::load(state);
         if torn.is_empty() && known.is_empty() {
             return Ok(());

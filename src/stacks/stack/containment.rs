@@ -5,7 +5,7 @@
 //! else is a *request* (`Ask`), and is refused unless `contained.allow` lists it.
 //!
 //! A run first notes what the stacks create (`learn`), and then drops what the engine says is
-//! somebody else's (`disown`), since a commit can declare any name. `refused` then judges each
+//! somebody else's (`drop_foreign_resources`), since a commit can declare any name. `refused` then judges each
 //! compose service. Inspects host paths and the labels of engine resources, and changes nothing.
 
 pub mod moves;
@@ -105,7 +105,7 @@ impl Contained {
     /// # Errors
     ///
     /// Fails if the engine does not answer, or a record cannot be read.
-    pub fn disown(
+    pub fn drop_foreign_resources(
         &mut self,
         stacks: &[Stack],
         (service, all): (&Service, &[Service]),

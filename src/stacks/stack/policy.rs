@@ -86,10 +86,10 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     let (mut staying, mut moving) = (Vec::new(), Vec::new());
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
+            // The files of renew's own stack move, since a person updates it from the working tree.
             let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
-                // The files of renew's own stack move, since a person updates it from the working
-                // tree.
-|| service.policy.changes != Changes::Allowed && !desired.own_projects.contains(&stack.project);
+                || service.policy.changes != Changes::Allowed
+                    && !desired.own_projects.contains(&stack.project);
             let list = if stays { &mut staying } else { &mut moving };
             list.push(service);
         }

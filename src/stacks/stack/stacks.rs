@@ -155,7 +155,12 @@ impl Stacks {
             Contained::for_service(service, git.top(), [git.git_dir(), state.root()], clients);
         if let Some(contained) = &mut self.contained {
             self.list.iter().for_each(|stack| contained.learn(stack.model()));
-            contained.disown(&self.list, (service, resolver.all_services()), state, clients)?;
+            contained.drop_foreign_resources(
+                &self.list,
+                (service, resolver.all_services()),
+                state,
+                clients,
+            )?;
         }
         if self.fallen_back.is_none() {
             let settings = DeclaredSettings::read(

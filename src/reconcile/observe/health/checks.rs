@@ -63,7 +63,7 @@ pub fn review(
                 let role = role_of(record, &key, &is_replaced);
                 note_failure(&mut checks, &key, &seen, role, now);
             }
-            let waived = overlook(&checks, &key, &mut seen);
+            let waived = hide_waived_check(&checks, &key, &mut seen);
             checks.unchecked.extend(waived.map(|_| id.clone()));
         } else if is_healthy {
             checks.passed.insert(key);
@@ -202,7 +202,11 @@ fn name_in(command: &str) -> String {
 
 /// Makes a container look like one without a health check, if its check is waived and has not just passed.
 /// Returns that check.
-pub fn overlook(checks: &Checks, key: &ServiceKey, seen: &mut Inspected) -> Option<Healthcheck> {
+pub fn hide_waived_check(
+    checks: &Checks,
+    key: &ServiceKey,
+    seen: &mut Inspected,
+) -> Option<Healthcheck> {
     if has_passed(seen) || !checks.waived(key, &seen.image_id.0).any(|check| is_of(check, seen)) {
         return None;
     }

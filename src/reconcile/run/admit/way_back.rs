@@ -31,12 +31,12 @@ use crate::state::{DataCopy, OrderStage, Record};
 /// The result of the check.
 pub enum WayBack {
     Blocked,
-    /// Nothing is in the way. If data is restored, the `Clearing` names the containers that stop.
-    Clear(Option<Box<Clearing>>),
+    /// Nothing is in the way. If data is restored, the `RestorePlan` names the containers that stop.
+    Clear(Option<Box<RestorePlan>>),
 }
 
 /// The containers that make way for a restore.
-pub struct Clearing {
+pub struct RestorePlan {
     pub ties: DataTies,
     pub places: BTreeSet<PathBuf>,
     /// The compose services that own the data, and their clients.
@@ -64,7 +64,7 @@ pub fn check(
         return Ok(WayBack::Clear(None));
     }
     let order = record.order.as_ref().filter(|_| record.is_rehearsal());
-    let clearing = Clearing::of(scope, plan, record)?;
+    let clearing = RestorePlan::of(scope, plan, record)?;
     let mut obstacle = order.and(lease::refusal(plan)).cloned();
     obstacle = obstacle.or(find_obstacle(scope, plan, record, clearing.as_ref())?);
     // Only an order asks `pre_script`. Any other restore ends a change to which the script has just
@@ -100,7 +100,7 @@ fn find_obstacle(
     plan: &Plan,
     record: &Record,
 
-    clearing: Option<&Clearing>,
+    clearing: Option<&RestorePlan>,
 ) -> Result<Option<Problem>, Problem> {
     let concerns = |action: &&Action| {
         record.is_rehearsal() || clearing.is_some_and(|it| it.removed.contains(&action.key()))
@@ -132,9 +132,13 @@ fn find_obstacle(
     clearing.map_or(Ok(None), |clearing| clearing.obstacle(scope, plan, record))
 }
 
-impl Clearing {
+impl RestorePlan {
     /// Plans the restore that a record has due, if it has one.
-    fn of(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Option<Clearing>, Problem> {
+    fn of(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+    ) -> Result<Option<RestorePlan>, Problem> {
         if record.data.due.is_empty() {
             return Ok(None);
         }
@@ -162,7 +166,7 @@ impl Clearing {
             ties.with_sidecars(&lasting.chain(of_other_version).map(Container::key).collect());
         removed.retain(|key| observation.containers.iter().any(|it| it.belongs_to(key)));
         let stopping = plan.to_stop(scope, &ties, &(&tied | &removed));
-        Ok(Some(Clearing { ties, places, tied, users, removed, stopping }))
+        Ok(Some(RestorePlan { ties, places, tied, users, removed, stopping }))
     }
 
     /// The actions of the plan, plus a recreation of each compose service that the restore removes

@@ -63,7 +63,7 @@ pub fn blocked(
 /// writer's change is refused. That veto is shown in preference to the preflight's, and tells the
 /// wait from one that a later run ends by itself. `foreseen` previews the actions of another
 /// service.
-pub fn veto_lasting(
+pub fn veto_waits_for_person(
     scope: RunScope<'_>,
     plan: &mut Plan,
     tried: &[Action],

@@ -37,7 +37,9 @@ use crate::wait::Resumable;
 pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
-    if let Some((ties, _)) = applied.vacated.as_ref().filter(|_| !applied.stopped.is_empty()) {
+    if let Some((ties, _)) =
+        applied.stopped_for_data.as_ref().filter(|_| !applied.stopped.is_empty())
+    {
         let is_restart =
             |it: &&Action| it.starts_again() && record.data.stopped.contains(&it.key());
         let later: Keys =
@@ -85,7 +87,7 @@ pub fn owed(
     record: &Record,
     applied: &mut Applied,
 ) -> Result<VecDeque<Applying>, Problem> {
-    if applied.vacated.is_none() && record.data.held.is_empty() {
+    if applied.stopped_for_data.is_none() && record.data.held.is_empty() {
         return Ok(VecDeque::new());
     }
     plan.observe_again(scope, record)?;
@@ -178,7 +180,9 @@ fn try_follow_addresses(
     plan: &Plan,
     applied: &mut Applied,
 ) -> Result<(), Problem> {
-    let Some((ties, known)) = applied.vacated.as_mut().filter(|(_, known)| known.len() > 1) else {
+    let Some((ties, known)) =
+        applied.stopped_for_data.as_mut().filter(|(_, known)| known.len() > 1)
+    else {
         return Ok(());
     };
     let engine = scope.cx.clients.engine()?;

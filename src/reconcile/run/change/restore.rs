@@ -15,7 +15,7 @@ use crate::problem::Problem;
 use crate::reconcile::apply::vacate;
 use crate::reconcile::moved_data::moves;
 use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::admit::way_back::Clearing;
+use crate::reconcile::run::admit::way_back::RestorePlan;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
@@ -39,7 +39,7 @@ pub fn without_data(
     if !record.awaits_way_back() {
         return Ok(());
     }
-    notes.extend(set_out(scope, record)?);
+    notes.extend(begin_change(scope, record)?);
     ordered::begin(scope, plan, record, Record::clone(record))
 }
 
@@ -87,14 +87,14 @@ pub fn call_off(record: &mut Record) {
 
 /// Stores what is about to happen, stops clients and owners, and exchanges the data.
 pub fn with_data(
-    clearing: Clearing,
+    clearing: RestorePlan,
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
     (applied, report): (&mut Applied, &mut ServiceReport),
 ) -> Result<(), Problem> {
     let cx = scope.cx;
-    report.notes.extend(set_out(scope, record)?);
+    report.notes.extend(begin_change(scope, record)?);
     if let Some(tip) = position(cx.config, cx.git).ok().and_then(|it| it.upstream) {
         commits::note_restore(&cx.state, &tip.id, scope.name())?;
     }
@@ -104,7 +104,7 @@ pub fn with_data(
     extra_networks::remember(scope, plan, clearing.removed.clone(), &mut begun.pending.networks)?;
     ordered::begin(scope, plan, record, begun)?;
 
-    let Clearing { ties, places, stopping, .. } = clearing;
+    let RestorePlan { ties, places, stopping, .. } = clearing;
     let own = stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
     let kills = vacate::stop(cx.clients, record, &stopping, &(&ties.owners(&places) & &own))?;
     kills.into_iter().for_each(|it| report.warn(it));
@@ -115,19 +115,23 @@ pub fn with_data(
             "{name} still reads the replaced data; `docker restart {name}` gives it the restored"
         ));
     }
-    applied.vacated = Some((ties, stopping));
+    applied.stopped_for_data = Some((ties, stopping));
     Ok(())
 }
 
 /// Marks the point from which a request to stop renew does not cancel the change, and fails if
 /// there is such a request already. Returns notes on mounts that leave data behind.
-fn set_out(scope: RunScope<'_>, record: &Record) -> Result<Vec<String>, Problem> {
+fn begin_change(scope: RunScope<'_>, record: &Record) -> Result<Vec<String>, Problem> {
     let notes = moves::left_behind(&record.before_order(OrderStage::Open), record);
     if scope.cx.clients.stop.may_change() { Ok(notes) } else { Err(Problem::interrupted()) }
 }
 
 /// Marks the snapshots that are due as being restored.
-fn enter_copies(Clearing { ties, .. }: &Clearing, members: &Members<'_>, record: &mut Record) {
+fn enter_copies(
+    RestorePlan { ties, .. }: &RestorePlan,
+    members: &Members<'_>,
+    record: &mut Record,
+) {
     let before = record.before_order(OrderStage::Open);
     let chosen = std::mem::take(&mut record.data.due);
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
@@ -142,8 +146,8 @@ fn enter_copies(Clearing { ties, .. }: &Clearing, members: &Members<'_>, record:
 }
 
 /// Notes the compose services that stop or lose their containers, so that they come back after a kill.
-fn enter_containers(clearing: &Clearing, plan: &Plan, record: &mut Record) {
-    let Clearing { tied, removed, stopping, .. } = clearing;
+fn enter_containers(clearing: &RestorePlan, plan: &Plan, record: &mut Record) {
+    let RestorePlan { tied, removed, stopping, .. } = clearing;
     // A container that a person had stopped comes back only if `heal` says so.
     let rests = |it: &Container| it.state == State::Exited && is_of_release(record, it);
     let all = plan.observation.containers.iter();

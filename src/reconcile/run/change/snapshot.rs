@@ -209,7 +209,7 @@ fn stop(
     restarts(&mut actions, stopping);
     applied.initial_state = plan.initial_state(scope, record, &actions)?;
     applied.stopped.clone_from(stopping);
-    applied.vacated = Some((ties.clone(), stopping.clone()));
+    applied.stopped_for_data = Some((ties.clone(), stopping.clone()));
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
     let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;

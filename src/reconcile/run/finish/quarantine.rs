@@ -18,7 +18,7 @@ use crate::state::{Quarantine, Record, ServiceRecord};
 
 /// Schedules a retry of a quarantined version that the engine could not start, if the old version
 /// has not started either.
-pub fn excuse_unstarted(
+pub fn retry_if_old_cannot_start(
     scope: RunScope<'_>,
     decision: &Decision,
     applied: &Applied,

@@ -104,7 +104,7 @@ pub fn store(
     consent::settle(scope, &mut new);
     move_over::settle(observation, &mut new);
     quarantine::carry_over(decision, old, &mut new);
-    quarantine::excuse_unstarted(scope, decision, applied, &mut new);
+    quarantine::retry_if_old_cannot_start(scope, decision, applied, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
     let n_kept = archive::n_kept(scope, old);
     if !scope.is_beside_build() {

@@ -39,7 +39,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::moved_data::moves;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::reconcile::observe::health::checks::overlook;
+use crate::reconcile::observe::health::checks::hide_waived_check;
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::preflight::vanished;
 use crate::reconcile::run::scope::RunScope;
@@ -143,7 +143,7 @@ impl Review<'_> {
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
                     && let Some(mut seen) = clients.engine()?.inspect(&container.id)?
                 {
-                    overlook(&baseline.checks, &key, &mut seen);
+                    hide_waived_check(&baseline.checks, &key, &mut seen);
                     let mut log = self.exits(&key, &seen)?;
                     if let Some(fault) =
                         self.fault(&container, &seen, &mut log, skipped_rollbacks)?

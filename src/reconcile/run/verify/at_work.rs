@@ -20,7 +20,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::health::checks::{name_of, overlook};
+use crate::reconcile::observe::health::checks::{hide_waived_check, name_of};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -120,7 +120,7 @@ impl WorkCheck {
         for container in &self.overdue {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(mut seen) = seen else { continue };
-            overlook(&applied.initial_state.checks, &container.key(), &mut seen);
+            hide_waived_check(&applied.initial_state.checks, &container.key(), &mut seen);
             is_over &= self.has_fresh_health(&seen, elapsed);
             if has_come_up(scope, applied, &container.key(), &seen)
                 || is_over
@@ -257,7 +257,7 @@ fn databases(
     key: &ServiceKey,
     container: &Inspected,
 ) -> Result<Vec<Container>, Problem> {
-    let needed = plan.target.graph().needed_by(key, DECLARED);
+    let needed = plan.target.graph().dependencies_of(key, DECLARED);
     let definition = declared(&plan.target.effective_stacks().list, key).map(|(_, value)| value);
     let others = around(&scope.cx.clients.engine()?.lasting_containers()?, container, key);
     ties::databases(scope, definition.unwrap_or(&Value::Null), &needed, others)

@@ -263,7 +263,7 @@ fn running_dependents<'c>(
     let is_new = applied.action(key).is_none_or(Action::makes);
     let replaced = containers.iter().find(|container| is_new && container.belongs_to(key));
     let hosts = replaced.map(|it| host_names(plan, it));
-    let needed = plan.target.graph().needed_by(key, DECLARED);
+    let needed = plan.target.graph().dependencies_of(key, DECLARED);
     containers.iter().filter(move |other| {
         let Some((replaced, hosts)) = replaced.zip(hosts.as_ref()) else { return false };
         let Some((_, definition)) = declared(&plan.target.stacks.list, &other.key()) else {

@@ -183,7 +183,7 @@ impl<'a> Reading<'a> {
             let mut files = self.sources.documents.iter().map(|(it, _)| it.as_path());
             let is_broken = |it: &&Path| !self.scan.document(it).is_ok_and(|it| it.is_object());
             let broken = file.or_else(|| files.find(is_broken)).unwrap_or(self.main());
-            let (number, what) = self.slip(broken, line.unwrap_or(1));
+            let (number, what) = self.locate_yaml_error(broken, line.unwrap_or(1));
             message.insert_str(0, what);
             file = Some(broken);
             line = Some(number);
@@ -201,7 +201,7 @@ impl<'a> Reading<'a> {
 
     /// Looks for the usual causes of broken YAML, a conflict marker or a tab, since the parser only
     /// names some line `near` them. Returns the line and a prefix for the message.
-    fn slip(&self, file: &Path, near: usize) -> (usize, &'static str) {
+    fn locate_yaml_error(&self, file: &Path, near: usize) -> (usize, &'static str) {
         let texts = self.sources.texts.iter().filter(|(it, _)| it == file);
         for (number, line) in (1_usize..).zip(texts.flat_map(|(_, text)| lines(text))) {
             if ["<<<<<<<", "=======", ">>>>>>>"].iter().any(|marker| line.starts_with(marker)) {
