@@ -15,7 +15,6 @@ pub(crate) mod pending;
 pub(super) mod projects;
 pub(super) mod quarantine;
 pub(super) mod secret_values;
-pub(super) mod set_back;
 pub(crate) mod settings;
 pub(crate) mod succession;
 

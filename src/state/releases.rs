@@ -1,6 +1,9 @@
 //! The earlier releases of a service, to which a rollback can return. They are stored beside the
 //! record, so that a settled run does not read them.
 
+mod set_back;
+mod snapshot_choice;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -2,7 +2,6 @@
 //!
 //! A `DataCopy` is one folder of a snapshot, or of the data that a restore has set aside.
 
-pub(super) mod choice;
 pub(crate) mod restore_target;
 
 use std::collections::{BTreeMap, BTreeSet};

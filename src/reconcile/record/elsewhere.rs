@@ -1,6 +1,6 @@
 //! Records where containers that somebody else has made came from, and what they mount.
 //!
-//! Suppose that `db` was started by hand in `/home/ann/shop` before renew took it over. Its
+//! Suppose that `db` was started by hand in `/opt/old/shop` before renew took it over. Its
 //! `./data` then lies there, and a container that renew creates from its own working tree would
 //! mount another, empty folder. So the entry of `db` in the record notes that directory
 //! (`elsewhere`) and the real sources of the mounts, which a rollback has to know.
