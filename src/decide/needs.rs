@@ -28,7 +28,7 @@
 //! | `decide/waves.rs::reachable` (no graph) | the order of changes in a stack, and other questions within one project | the same as `DependsOn`, at any distance |
 //! | `stacks/model/narrow.rs::below` (no graph) | the dependencies that `compose up` would take along | `depends_on` as compose prints it, at any distance |
 //! | `reconcile/run/targets/needed.rs` (no graph) | keeping a compose service that git removes | a release that stays in effect depends on it or names it; its own closure goes on through the removals that wait |
-//! | `reconcile/verify/standing.rs::calls` (no graph) | whether a failing container needs a neighbour that it does not depend on | one step: a name in the inspected container, the network namespace, a socket in a shared mount, or, for a possible database, a name in mounted files |
+//! | `reconcile/verify/undeclared_needs.rs::calls` (no graph) | whether a failing container needs a neighbour that it does not depend on | one step: a name in the inspected container, the network namespace, a socket in a shared mount, or, for a possible database, a name in mounted files |
 //! | `reconcile/watch/excuses.rs::needs` (no graph) | excusing an unhealthy container while what it needs is being changed or is stopped | at any distance: the recorded `depends_on`, the network namespace, or a name in the inspected container if both share a network; neither sockets nor mounted files |
 //! | `reconcile/verify/idleness.rs::working_for` (no graph) | the containers whose work counts as that of a neighbour | observed connections at any distance, and the containers with data in its stack |
 

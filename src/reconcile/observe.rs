@@ -55,7 +55,7 @@ use crate::stacks::stack::builds::Sources;
 use crate::state::repository::torn_files;
 use crate::state::{Record, ServiceRecord};
 use definition::{definition_of, has_files, made_from};
-use health::{checks, crash_loop};
+use health::{crash_loop, waived_checks};
 use images::aging::Aging;
 use images::{ImageScan, builds, origin};
 use orphans::StoppedOrphans;
@@ -136,7 +136,7 @@ impl Observation {
     /// Returns true if a container runs and passes its health check, unless it has none or renew
     /// ignores that check.
     pub fn works(&self, container: &Container) -> bool {
-        container.is_working() || checks::runs_unchecked(&self.record, container)
+        container.is_working() || waived_checks::runs_unchecked(&self.record, container)
     }
 
     /// The containers in a crash loop.

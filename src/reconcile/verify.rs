@@ -26,9 +26,9 @@ pub mod meter;
 pub mod neighbours;
 pub mod ports;
 mod readiness;
-mod standing;
 pub mod subject;
 mod track;
+mod undeclared_needs;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +44,7 @@ use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, j
 use crate::docker::engine::{ContainerId, Inspected, State};
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::health::checks::hide_waived_check;
+use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use neighbours::Neighbours;
 use subject::Subject;

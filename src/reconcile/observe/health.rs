@@ -5,9 +5,9 @@
 //! such as an exit or a failing check. If all is well, polling the whole host takes one list of
 //! containers and one of volumes. Changes nothing, and stores nothing.
 
-pub mod checks;
 pub mod crash_loop;
 pub mod examination;
+pub mod waived_checks;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,8 @@ use crate::docker::temporary_name::is_temporary;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::state::{Record, StateDir};
-use checks::waiver_of;
 use examination::{Depth, as_listed, examine};
+use waived_checks::waiver_of;
 
 /// Looks at the services of this host. One whose record cannot be read is left out.
 ///

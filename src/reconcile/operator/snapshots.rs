@@ -86,7 +86,7 @@ fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
     let failures =
         record.services().filter_map(|(key, now)| Some((record.last_quarantine(&key)?, now, key)));
     let (failed, now, key) =
-        failures.max_by_key(|(failed, ..)| (failed.since, failed.with.is_none()))?;
+        failures.max_by_key(|(failed, ..)| (failed.since, failed.is_culprit()))?;
     let image =
         Some(&failed.target.image_id).filter(|it| **it != now.image_id && record.hold.is_none())?;
     let has_it = |release: &Release| release.service(&key).is_some_and(|it| it.image_id == *image);

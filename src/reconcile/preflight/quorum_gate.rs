@@ -22,7 +22,7 @@ use crate::docker::engine::{Container, HealthStatus, State};
 use crate::health::{GateQuery, HealthUrl, ProbeFailure, Prober, UrlHistory, with_prober};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::checks::runs_unchecked;
+use crate::reconcile::observe::health::waived_checks::runs_unchecked;
 use crate::reconcile::report::Gate;
 use crate::stacks::stack::secrets;
 use crate::wait::{Halt, Resumable, WaitReason};

@@ -382,7 +382,7 @@ fn past_action(
 ) -> PastAction {
     let (key, order) = (action.key(), report.orders.get(&action.key()));
     let has_failed =
-        record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.with.is_none());
+        record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.is_culprit());
     // A rollback may name an image only by its id. The reference in the release is then the only
     // name to show.
     let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));

@@ -170,7 +170,7 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     for action in report.actions.iter().filter(|action| action.reason != Reason::Orphan) {
         let key = action.key();
         let failed = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
-        let is_culprit = failed.into_iter().flatten().any(|one| one.holds() && one.with.is_none());
+        let is_culprit = failed.into_iter().flatten().any(|one| one.holds() && one.is_culprit());
         if is_culprit || record.attempt(&key).is_some() {
             members.insert(key);
         }

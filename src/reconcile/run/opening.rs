@@ -31,7 +31,7 @@ use super::targets::{Target, consent, inherited, settled, started_by_hand};
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::checks;
+use crate::reconcile::observe::health::waived_checks;
 use crate::reconcile::report::ServiceReport;
 use crate::stacks::resolve::kept_output;
 use crate::state::Record;
@@ -114,7 +114,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
 fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> Result<(), Problem> {
     let Plan { observation, actions, .. } = plan;
     let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
-    let checks = checks::review(scope.cx.clients, record, &observation.containers, is_replaced)?;
+    let checks =
+        waived_checks::review(scope.cx.clients, record, &observation.containers, is_replaced)?;
     observation.record.pending.baseline.checks.clone_from(&checks);
     record.pending.baseline.checks = checks;
     Ok(())

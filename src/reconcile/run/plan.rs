@@ -26,7 +26,7 @@ use crate::decide::snapshots::DataTies;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::checks::needed_by;
+use crate::reconcile::observe::health::waived_checks::needed_by;
 use crate::reconcile::preflight::handover_sequence::Turn;
 use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};

@@ -131,7 +131,7 @@ impl<'a> RunScope<'a> {
     /// Queues another run for each service that has had its run already, and `is_concerned` by a
     /// tag or a file that this run has moved. That service can then warn of what
     /// `docker compose up` by hand would start.
-    pub fn recall(self, is_concerned: impl Fn(&Record) -> bool) {
+    pub fn rerun_services(self, is_concerned: impl Fn(&Record) -> bool) {
         let Context { config, queue, state, .. } = self.cx;
         for other in config.here().map(|other| other.name.as_str()) {
             if other != self.name()

@@ -10,7 +10,7 @@ use crate::clients::Clients;
 use crate::config::Service;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::health::checks;
+use crate::reconcile::observe::health::waived_checks;
 use crate::reconcile::observe::listeners;
 use crate::stacks::model::network::routes::Routes;
 use crate::stacks::stack::{Stack, Stacks, declared};
@@ -67,11 +67,11 @@ pub fn broken_checks(
         containers.extend(clients.engine()?.containers(&project)?);
     }
     containers.retain(|container| declared(&stacks.list, &container.key()).is_some());
-    let checks = checks::review(clients, record, &containers, |_| false)?;
+    let checks = waived_checks::review(clients, record, &containers, |_| false)?;
     let mut warnings = BTreeMap::new();
     for container in &containers {
         let Some(check) = waived_check(clients, &checks, container)? else { continue };
-        let message = match checks::needed_by(service, stacks, &container.key()) {
+        let message = match waived_checks::needed_by(service, stacks, &container.key()) {
             Some(other) => format!("{check}, and {other} needs it, so an update must mend it"),
             None => format!("{check}, so an update is verified without it"),
         };
@@ -96,8 +96,8 @@ pub fn waived_check(
         return Ok(None);
     }
     let seen = clients.engine()?.inspect(&container.id)?;
-    let check = seen.and_then(|mut seen| checks::hide_waived_check(checks, &key, &mut seen));
-    let command = check.as_ref().map(checks::name_of);
+    let check = seen.and_then(|mut seen| waived_checks::hide_waived_check(checks, &key, &mut seen));
+    let command = check.as_ref().map(waived_checks::name_of);
     Ok(command.map(|it| format!("the health check of {} ({it}) has never passed", key.service)))
 }
 

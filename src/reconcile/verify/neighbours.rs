@@ -19,7 +19,7 @@
 //!   failing container needs that neighbour, so the relation is settled first.
 //!
 //! A *stranger* is a neighbour with no visible connection to the failing container: neither depends
-//! on the other, and the failing one does not call it (see `standing`).
+//! on the other, and the failing one does not call it (see `undeclared_needs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -28,7 +28,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::idleness::working_for;
 use super::readiness::{self, ReadinessHistory};
-use super::standing::Caller;
+use super::undeclared_needs::Caller;
 use crate::clients::Clients;
 use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::ServiceKey;
@@ -43,8 +43,8 @@ use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
 use crate::reconcile::observe::condition::was_stopped;
-use crate::reconcile::observe::health::checks::hide_waived_check;
 use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;

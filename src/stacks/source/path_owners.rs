@@ -71,7 +71,7 @@ pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
     let mut files = Vec::new();
     for (key, good) in record.services() {
         let entry = record.last_quarantine(&key);
-        let own = entry.filter(|it| it.with.is_none() && it.until.is_none() && it.holds());
+        let own = entry.filter(|it| it.is_culprit() && it.until.is_none() && it.holds());
         let Some(entry) = own else { continue };
         for (path, oid) in &entry.target.files {
             if good.files.get(path).is_some_and(|good| good != oid) {

@@ -116,6 +116,11 @@ impl Quarantine {
         }
     }
 
+    /// Returns true if this compose service failed itself, and was not only rolled back with another.
+    pub(crate) fn is_culprit(&self) -> bool {
+        self.with.is_none()
+    }
+
     /// Returns false if the target is deployed again, because the old version failed.
     pub(crate) fn holds(&self) -> bool {
         self.forward != Some(Forward::Taken)

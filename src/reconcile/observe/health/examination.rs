@@ -3,8 +3,8 @@
 //! The result is its health (such as "down") and the incident behind it (such as "exited with code
 //! 1"). Both come from the same finding, so they cannot disagree.
 
-use super::checks::runs_unchecked;
 use super::crash_loop::{USUAL_SOAK, exits, has_just_started, is_loop};
+use super::waived_checks::runs_unchecked;
 use crate::answers::{Incident, IncidentKind};
 use crate::clients::Clients;
 use crate::decide::answers::Health;

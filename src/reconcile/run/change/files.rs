@@ -78,7 +78,7 @@ fn move_forward(
     scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts)?;
     if !due.is_empty() {
         let moved = due - &target.unmoved(scope)?.0;
-        scope.recall(|other| {
+        scope.rerun_services(|other| {
             other.pending.files.values().any(|kept| !kept.paths.is_disjoint(&moved))
                 || other.has_untried_change()
                     && moved.iter().any(|path| overlaps(&other.paths, path))

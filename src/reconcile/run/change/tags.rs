@@ -31,7 +31,7 @@ pub fn move_for(
                 pulled_tags::move_forward(cx, record.lock, record, reference)?;
                 // Another service whose change waits may use this tag. It gets another run, so that
                 // it can warn of what compose by hand would start.
-                scope.recall(|other| other.has_untried_change() && uses(other, reference));
+                scope.rerun_services(|other| other.has_untried_change() && uses(other, reference));
             }
             // If the tag cannot go back, the containers are created by the id of their image, and
             // the next run tries again.

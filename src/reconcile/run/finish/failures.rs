@@ -42,7 +42,7 @@ pub fn find(
             failing.remove(&key);
             is_partial = true;
         }
-        if entry.with.is_none() {
+        if entry.is_culprit() {
             let is_effective = plan.target.decision.failures().any(|(failed, _)| *failed == key);
             let mut finding = of_quarantine(key, entry);
             if is_new || is_effective {

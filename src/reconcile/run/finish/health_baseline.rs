@@ -14,8 +14,8 @@ use crate::decide::verdict::RESTARTS_MAX;
 use crate::docker::engine::Container;
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::health::checks;
 use crate::reconcile::observe::health::crash_loop::{exits, has_just_started, looping};
+use crate::reconcile::observe::health::waived_checks;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
@@ -125,7 +125,7 @@ pub fn note(
     let verified = Vec::from_iter(
         containers.iter().filter(|it| applied.verified.contains(&it.key())).cloned(),
     );
-    record.pending.baseline.checks = checks::review(clients, record, &verified, |_| false)?;
+    record.pending.baseline.checks = waived_checks::review(clients, record, &verified, |_| false)?;
     let declared = plan.target.desired.services().map(|(key, _)| key);
     let services = declared.chain(record.services().map(|(key, _)| key)).collect();
     let baseline = &mut record.pending.baseline;

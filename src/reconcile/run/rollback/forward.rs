@@ -50,7 +50,7 @@ pub fn find(
         // itself, and went back with another compose service.
         let is_worse = match problem.cause {
             Cause::Exited | Cause::Restarting => true,
-            Cause::Unhealthy | Cause::NotListening => entry.with.is_some(),
+            Cause::Unhealthy | Cause::NotListening => !entry.is_culprit(),
             _ => false,
         };
         // If the rollback was blocked, the failing containers are still those of the new version.
@@ -59,7 +59,7 @@ pub fn find(
             old.is_some_and(|old| plan.observation.ids_of(&key).is_subset(&old.containers));
         if is_old && is_recent && is_worse {
             for needed in plan.target.dependencies_of(&key) {
-                if entry_of(plan, record, &needed).is_some_and(|entry| entry.with.is_some()) {
+                if entry_of(plan, record, &needed).is_some_and(|entry| !entry.is_culprit()) {
                     returning.entry(needed).or_insert_with(|| problem.clone());
                 }
             }

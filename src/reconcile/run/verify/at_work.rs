@@ -20,7 +20,7 @@ use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::activity::Work;
 use crate::docker::engine::{Container, Inspected};
 use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::health::checks::{hide_waived_check, name_of};
+use crate::reconcile::observe::health::waived_checks::{hide_waived_check, name_of};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
