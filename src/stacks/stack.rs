@@ -50,7 +50,8 @@ pub use stacks::Stacks;
 pub struct Stack {
     /// The files, profiles and project from the configuration.
     pub spec: StackSpec,
-    /// The model, and the files that compose read to resolve it.
+    /// The model, and what renew noted while resolving it, such as the files that compose read and
+    /// the version of compose.
     pub resolved: Resolved,
     /// The compose services whose deployed definition replaces git's in this model, because their
     /// change has to wait.
@@ -60,7 +61,8 @@ pub struct Stack {
 }
 
 impl Stack {
-    /// Creates a stack. Reads and hashes the untracked files that compose read.
+    /// Creates a stack, and hashes its *inputs*: what compose made the model from. This reads the
+    /// inputs that git does not track, such as a `.env` on the host.
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
         let inputs = inputs(&resolved, &spec);
         Stack { spec, resolved, recorded: BTreeSet::new(), inputs }
@@ -71,13 +73,16 @@ impl Stack {
     /// A run can change an untracked input after resolving, for example by checking out a commit
     /// that deletes `.env`. Only then are the files read again; otherwise this costs a `stat` each.
     pub fn inputs_to_record(&self) -> String {
+        // A `Stamp` is the metadata of a file, taken when the stack was resolved.
         if self.resolved.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp) {
             return self.inputs.clone();
         }
         inputs(&self.resolved, &self.spec)
     }
 
-    /// Returns true if another version of compose resolved `recorded` from the same inputs.
+    /// Returns true if a deployed compose service (`recorded`) came from the same inputs as this
+    /// stack, but through another version of compose. Any difference between the two definitions
+    /// then lies only in how compose prints them.
     fn only_compose_changed(&self, recorded: &ServiceRecord) -> bool {
         recorded.inputs == self.inputs && recorded.compose_version != self.resolved.compose_version
     }
@@ -87,27 +92,32 @@ impl Stack {
         is_before(&self.resolved.compose_version, version)
     }
 
-    /// Returns true unless the stack's version of compose is known to have created a container.
+    /// Returns true if another version of compose than this stack's created the container, or if
+    /// the container does not say which version did.
     pub fn is_other_compose_than(&self, container: &Container) -> bool {
         bare_version(container.compose_version()) != bare_version(&self.resolved.compose_version)
     }
 
-    /// Returns true if a container may carry another config hash than the model although it has the
-    /// declared definition, so that only a comparison of its settings can tell. That holds if
-    /// another version of compose made it, or if it has a `pre_start` hook: from 5.6 on, compose
-    /// does not read such a hook back as it has printed it.
+    /// Returns true if the config hash that compose has put on a container cannot be trusted to
+    /// show whether the container matches the model. The caller then has to compare their settings.
+    ///
+    /// The hashes can differ for the same definition if another version of compose made the
+    /// container. They can also differ if the compose service has a `pre_start` hook: from 5.6 on,
+    /// compose does not read such a hook back as it has printed it.
     pub fn may_hash_otherwise(&self, container: &Container) -> bool {
         let service = self.model().service(&container.compose_service);
         let has_hooks = service.is_some_and(|it| !hooks::pre_start(it).is_empty());
         self.is_other_compose_than(container) || has_hooks && !self.compose_is_before((5, 6))
     }
 
-    /// Returns true if compose uses a network with the declared name as it is, whoever made it. Older
-    /// ones refuse it (docker/compose `resolveOrCreateNetwork`).
+    /// Returns true if this stack's compose uses an existing network with the declared name, even
+    /// if somebody else created it. Older versions refuse such a network (docker/compose
+    /// `resolveOrCreateNetwork`).
     pub fn uses_foreign_networks(&self) -> bool {
         !self.compose_is_before((5, 4))
     }
 
+    /// The parts of the stack that are needed to read and check its `x-renew` settings.
     fn declaration(&self) -> settings::Declaration<'_> {
         let file = self.spec.files.first().map_or(Path::new(""), PathBuf::as_path);
         settings::Declaration {
@@ -123,7 +133,8 @@ impl Stack {
         Model::new(&self.resolved.model)
     }
 
-    /// The project directory, which is the folder of the first compose file.
+    /// The project directory, which is the folder of the first compose file. `top` is the root of
+    /// the working tree.
     pub fn folder(&self, top: &Path) -> PathBuf {
         self.spec.folder_in(top)
     }
@@ -162,14 +173,16 @@ impl Stack {
         self.resolved.unset.get(name).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// The problem of the stack, if it has values that are still encrypted.
+    /// Returns the problem to report if a compose service would get values that are still
+    /// encrypted. It names the files that these values come from.
     pub fn encrypted(&self) -> Option<Problem> {
         let by_service = Some(&self.resolved.encrypted).filter(|found| !found.is_empty())?;
         let files = by_service.values().flatten().cloned().collect();
         Some(encrypted_values(&format!("new containers of project {}", self.project()), &files))
     }
 
-    /// Warns of each compose service whose variables have a reference in place of a secret.
+    /// Warns of each compose service with a variable whose value only says where a secret is kept,
+    /// as in a password manager. The container would get that text, and not the secret.
     pub fn unresolved_references(&self) -> Vec<Problem> {
         let mut warnings = Vec::new();
         for (name, service) in self.model().services() {
@@ -192,6 +205,7 @@ impl Stack {
     /// hash that `up` puts on the container, if there is such a key.
     pub fn unhashable_key(&self, name: &str) -> Option<&'static str> {
         let service = self.model().service(name)?;
+        // `hides_label_files` means that the files have a `label_file` which the model lacks.
         // Compose 2.40 leaves this key out of the model, but not out of the hash.
         if self.resolved.hides_label_files && service["labels"].is_object() {
             return Some("label_file");

@@ -49,7 +49,8 @@ impl<'s> Sources<'s> {
                 let Some(declared) = stack.model().service(name) else { continue };
                 let Some(section) = Section::of(declared) else { continue };
                 let builder = match stacks.fallen_back {
-                    // The recipe is that of another commit than the target.
+                    // The commit to deploy does not resolve, and this recipe is from an earlier
+                    // one. renew must not build from that.
                     Some(_) => Builder::Operator,
                     None => service.for_compose_service(name).planner.builder,
                 };
@@ -90,7 +91,8 @@ impl<'s> Sources<'s> {
         others.map(|base| (base, own(base))).collect()
     }
 
-    /// A hash of the sources of an image, and of those of the base images that renew builds for it.
+    /// Returns a short hash of the recipe of an image and of the recipes of the base images that
+    /// renew builds for it. It changes if a commit changes any of them.
     pub fn lineage(&self, reference: &str) -> String {
         let all = self.in_order(self.0.keys().filter(|it| is_same_name(it, reference)).take(1));
         let parts: Vec<BuildParts> =
@@ -105,20 +107,22 @@ impl<'s> Sources<'s> {
         ordered
     }
 
+    /// Appends the bases that renew builds for `image` to `ordered`, and then the image itself.
+    /// `seen` keeps an image from being listed twice, and ends a circle of bases.
     fn visit<'w>(
         &'w self,
         image: &'w String,
         seen: &mut Vec<&'w String>,
-        to: &mut Vec<&'w String>,
+        ordered: &mut Vec<&'w String>,
     ) {
         if seen.contains(&image) {
             return;
         }
         seen.push(image);
         for base in self.bases_of(image).into_iter().filter_map(|(_, own)| own) {
-            self.visit(base, seen, to);
+            self.visit(base, seen, ordered);
         }
-        to.push(image);
+        ordered.push(image);
     }
 }
 
@@ -129,7 +133,8 @@ pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
     Section::of(declared).filter(|_| builder == Builder::Renew).map(|_| Ask::All(Whole::Build))
 }
 
-/// Finds a compose service that builds an image from another recipe.
+/// Finds a compose service that builds the same `image` name from a different recipe. Each of the
+/// two builds would take the name from the other.
 fn rival(stacks: &Stacks, image: &str, recipe: &Recipe) -> Option<ServiceKey> {
     stacks.list.iter().find_map(|stack| {
         let model = stack.model();

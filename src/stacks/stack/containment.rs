@@ -5,8 +5,9 @@
 //! else is a *request* (`Ask`), and is refused unless `contained.allow` lists it.
 //!
 //! A run first notes what the stacks create (`learn`), and then drops what the engine says is
-//! somebody else's (`drop_foreign_resources`), since a commit can declare any name. `refused` then judges each
-//! compose service. Inspects host paths and the labels of engine resources, and changes nothing.
+//! somebody else's (`drop_foreign_resources`), since a commit can declare any name. `refused` then
+//! judges each compose service. Inspects host paths and the labels of engine resources, and changes
+//! nothing.
 
 pub mod moves;
 mod origin;
@@ -39,9 +40,12 @@ const SOCKET: &str = "/run/docker.sock";
 /// The resources that a contained service owns, and the further access that it is allowed.
 #[derive(Debug, Clone)]
 pub struct Contained {
+    /// The entries of `contained.allow`. An `Ask::One` is for one thing, such as a path or a
+    /// network. An `Ask::All` is for a privilege as a whole, such as the engine's socket.
     allow: Vec<Ask>,
     /// True if the service runs scripts from the commit on the host.
     has_scripts: bool,
+    /// The root of the working tree, with links resolved.
     top: PathBuf,
     /// Paths that the stacks do not own even inside the tree: git's folder and renew's state.
     closed: Vec<PathBuf>,
@@ -55,7 +59,8 @@ pub struct Contained {
     /// Host folders that the containers can write. A path below one may have become a symbolic link
     /// by the time the engine follows it, which happens at every start.
     written: BTreeSet<PathBuf>,
-    /// The projects of other services that a newly discovered folder would join by its name.
+    /// The projects of these stacks that belong to another service. This happens if a newly
+    /// discovered folder, after which its project is named, has the name of an existing project.
     taken: BTreeSet<String>,
     /// The volumes that the service owns only because it was the first to use them.
     claimed: BTreeSet<String>,
@@ -91,6 +96,7 @@ impl Contained {
         self.foreign.extend(external(model));
         let made = made_by(model).into_iter().chain(containers_of(model));
         self.own.extend(made);
+        // A resource that any of the stacks declares as `external` is never the service's own.
         self.own.retain(|resource| !self.foreign.contains(resource));
         let written = model.services().flat_map(|(_, declared)| reaches(model, declared));
         self.written.extend(written.filter_map(|data| match data {
@@ -113,6 +119,8 @@ impl Contained {
         clients: &Clients<'_>,
     ) -> Result<(), Problem> {
         let (engine, record) = (clients.engine()?, state.record(service.name.as_str())?);
+        // `Origin` tells from renew.json and the records (the state files of services) which
+        // projects and volumes this service has a right to.
         let origin = Origin { service, record: &record, state, engine, top: &self.top };
         self.taken = stacks
             .iter()
@@ -121,6 +129,8 @@ impl Contained {
             .collect();
         for resource in self.own.clone() {
             let Some((kind, name)) = resource.split_once(' ') else { continue };
+            // `None` means that the resource does not exist yet. A container is looked up only if a
+            // compose service refers to it by name; otherwise its name gives access to nothing.
             let labels = match kind {
                 "volume" => engine.volume_labels(name)?,
                 "network" => engine.network(name)?.map(|found| found.labels),
@@ -129,13 +139,20 @@ impl Contained {
                 }
                 _ => None,
             };
+            // Compose labels each resource with the project that created it. Below, that project is
+            // looked for among this service's stacks.
             let project =
                 labels.as_ref().and_then(|labels| labels.get("com.docker.compose.project"));
             let is_own =
                 match stacks.iter().find(|stack| project.is_some_and(|it| it == stack.project())) {
+                    // No stack matches, so the resource is the service's only if it is yet to be
+                    // created.
                     None => labels.is_none(),
                     Some(stack) if self.taken.contains(stack.project()) => false,
+                    // renew.json has chosen this project, so all that is in it is the service's.
                     Some(stack) if origin.is_configured(stack) => true,
+                    // From here on a commit has chosen the project's name, and may have picked that
+                    // of a stranger's project.
                     Some(stack) if kind == "volume" => origin.has_used(stack, name)?,
                     Some(stack) => service.has_project_of_folder || origin.has_deployed(stack),
                 };
@@ -143,6 +160,8 @@ impl Contained {
                 self.own.remove(&resource);
                 self.foreign.insert(resource);
             } else if kind == "volume" && !stacks.iter().all(|stack| origin.is_configured(stack)) {
+                // A commit has named a project, so later runs will ask for proof that the service
+                // has used this volume. `note_volumes` stores that proof.
                 self.claimed.insert(name.to_owned());
             }
         }
@@ -165,9 +184,11 @@ impl Contained {
         healing
     }
 
-    /// Lists the refused requests of a compose service, in the syntax of `contained.allow`.
+    /// Lists the refused requests of the compose service `name`, in the syntax of
+    /// `contained.allow`.
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
-        // A recorded definition came from other files than the target's.
+        // `stack.recorded` lists the compose services that have their deployed definition in place
+        // of git's. What was noted about the files of the new commit does not apply to those.
         let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
         let mut asked =
             self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
@@ -180,6 +201,7 @@ impl Contained {
                 self.check_path(path, &mut asked);
             }
         }
+        // Joining the project of another service is a request too.
         asked
             .extend(self.taken.get(stack.project()).map(|it| Ask::One(Thing::Project, it.clone())));
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
@@ -192,9 +214,12 @@ impl Contained {
         asked.iter().all(|ask| self.allows(ask))
     }
 
-    /// Lists the requests of a compose service for resources that it does not own, allowed or not.
+    /// Lists the requests of the compose service `name` for resources that it does not own, allowed
+    /// or not. `reached` has the paths outside the commit to which the stack's files and links
+    /// lead, by compose service.
     pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();
+        // Begin with the files that the whole stack needs.
         for path in paths_for(reached, "") {
             self.check_path(path, &mut asked);
         }
@@ -214,6 +239,7 @@ impl Contained {
                     self.check_path(path, &mut asked);
                     self.check_path(&normal(Path::new(path)).to_string_lossy(), &mut asked);
                 }
+                // Using one of the service's own networks, volumes or containers is no request.
                 Ask::One(thing, name) if self.own.contains(&format!("{} {name}", thing.word())) => {
                 }
                 _ => asked.extend([ask]),
@@ -229,7 +255,8 @@ impl Contained {
     }
 
     /// Returns true if the configuration allows a request. An allowed path covers all paths below
-    /// it, with links resolved. A path inside a folder that a container writes needs its own entry.
+    /// it, with links resolved. But a path inside a folder that a container writes needs its own
+    /// entry, since the container could replace it with a link to any place.
     pub fn allows(&self, asked: &Ask) -> bool {
         if let Ask::One(Thing::Path, path) = asked
             && self.may_become_a_link(Path::new(path))
@@ -250,6 +277,8 @@ impl Contained {
         found || end.is_none()
     }
 
+    /// Returns true if a path lies inside a folder that a container can write. The folder itself
+    /// does not count.
     fn is_below_written(&self, entry: &Path) -> bool {
         self.written.iter().any(|written| entry != written && entry.starts_with(written))
     }
@@ -259,31 +288,37 @@ impl Contained {
         self.closed.iter().any(|dir| dir.starts_with(place) || place.starts_with(dir))
     }
 
-    /// Adds the requests that a host path implies. Any path that exposes the engine's socket gives
-    /// control of the whole host.
+    /// Adds to `asked` what a compose service needs to be allowed in order to use a host path. A
+    /// path that safely stays within the service's part of the working tree adds nothing.
     fn check_path(&self, path: &str, asked: &mut BTreeSet<Ask>) {
         // The engine resolves relative paths against the root.
         let declared = Path::new("/").join(path);
         let place = real(&declared);
+        // The engine's socket gives control of the whole host, and so does a folder that contains
+        // it, such as `/run`.
         if self.sockets.iter().any(|socket| socket.starts_with(&place)) {
             asked.insert(Ask::All(Whole::DockerSocket));
         }
+        // A `..` that remains in the resolved path follows a folder that does not exist yet.
         let is_own =
             place.starts_with(&self.top) && !has_parent_dir(&place) && !self.is_closed(&place);
         let may_change = self.may_become_a_link(&declared);
+        // The socket itself needs no request for its path beside the one above.
         if is_own && !may_change || self.sockets.contains(&place) {
             return;
         }
-        let is_untold = follow_links(&declared, |entry| entry.read_link().ok()).is_none();
-        // A path through a folder that does not exist yet may lead anywhere, too.
-        let shown = if is_untold || has_parent_dir(&place) {
+        let has_no_end = follow_links(&declared, |entry| entry.read_link().ok()).is_none();
+        // Choose the path that `contained.allow` has to cover. If the links have no end, or the
+        // path goes through a folder that does not exist yet, it may lead anywhere, so it is `/`.
+        let requested = if has_no_end || has_parent_dir(&place) {
             PathBuf::from("/")
         } else if !may_change && (has_parent_dir(&declared) || declared.starts_with(&self.top)) {
+            // The path has `..` or leaves the tree by a link. Ask for the place where it ends.
             place
         } else {
             declared.components().collect()
         };
-        asked.insert(Ask::One(Thing::Path, shown.to_string_lossy().into_owned()));
+        asked.insert(Ask::One(Thing::Path, requested.to_string_lossy().into_owned()));
     }
 }
 
@@ -300,6 +335,8 @@ fn has_parent_dir(path: &Path) -> bool {
 
 /// Lists the networks and volumes that a model creates, by engine name.
 fn made_by(model: Model<'_>) -> BTreeSet<String> {
+    // `real_names` maps a key such as `volume data` to the engine's name, `shop_data`. The result
+    // is then `volume shop_data`.
     let named = model.real_names().into_iter().filter(|(_, real)| is_ordinary_name(real));
     named.filter_map(|(key, real)| Some(format!("{} {real}", key.split_once(' ')?.0))).collect()
 }
@@ -351,6 +388,7 @@ pub fn covers(allowed: &Ask, asked: &Ask) -> bool {
 pub fn not_allowed(desired: &Desired, keys: impl Iterator<Item = ServiceKey>) -> Option<Problem> {
     let (mut asked, mut all) = (Vec::new(), BTreeSet::new());
     for key in keys {
+        // `policy.beyond` has the refused requests of the compose service, as text.
         let beyond = desired.service(&key).map_or(&[][..], |service| &service.policy.beyond);
         if !beyond.is_empty() {
             asked.push(format!("{} asks this host for {}", key.service, beyond.join(", ")));

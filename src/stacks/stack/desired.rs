@@ -20,9 +20,12 @@ use crate::decide::waves::reachable;
 use crate::stacks::model::inside;
 use crate::sys::disk::fs::real;
 
-/// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
-/// the result can change when the working tree at `top` moves.
+/// Builds the desired state of a service. `changes` says whether this run may change containers.
+/// Follows symbolic links and checks file types on disk, so the result can change when another
+/// commit is checked out in the working tree at `top`.
 pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
+    // Orphans are containers that git no longer declares. A service whose folder has left git
+    // (`leaving`) is taken down by removing all its containers as orphans.
     let removes = service.remove_orphans || stacks.leaving.is_some();
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),
@@ -40,6 +43,7 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
     };
     let sources = Sources::of(stacks, service);
     for stack in &stacks.list {
+        // renew only observes the stack that it runs in, since a change would end renew itself.
         let changes = if stack.runs_renew() { &Changes::Observed } else { changes };
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
@@ -49,6 +53,8 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
             declared.blanks.clear();
         }
         for (name, compose_service) in &mut declared.services {
+            // `policy.beyond` lists the access to the host that the compose service asks for and
+            // `contained` does not allow. Having renew build its image counts as such access.
             if let Some(contained) = &stacks.contained {
                 let to_build = stack.model().service(name).and_then(|it| asked(service, name, it));
                 let to_build = to_build.filter(|ask| !contained.allows(ask));
@@ -62,19 +68,22 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
             inspect_mounts(compose_service, top);
         }
         desired.stacks.push(declared);
+        // This includes compose services of inactive profiles, whose containers are no orphans.
         let known = desired.known_services.entry(stack.project().to_owned()).or_default();
         known.extend(stack.resolved.services.iter().cloned());
     }
     desired
 }
 
-/// Builds the part that follows from the model and the configuration.
+/// Builds the part of a stack's desired state that follows from its model and the configuration.
 fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Changes) -> DesiredStack {
+    // `sources` has git's object id for each mounted path of the repository.
     let (model, sources) = (stack.model(), &stack.resolved.sources);
     let mut desired = DesiredStack {
         project: model.project().to_owned(),
         topology: model.topology(),
         real_names: model.real_names(),
+        // The external networks and volumes that the stack needs, and those that it creates.
         takes: taken_by(stack),
         makes: made_by(stack),
         blanks: blanks(stack, service, top),
@@ -88,6 +97,7 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
         let mut declared = model.desired(name, value, policy, sources, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
         // The links that a mounted path leads through, and their targets, count as mounted files.
+        // `resolved.behind` lists them for each such path.
         for source in model.host_sources(value) {
             let key = inside(&source, top).unwrap_or(source);
             let behind = stack.resolved.behind.as_ref().and_then(|behind| behind.get(&key));
@@ -95,7 +105,8 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
                 declared.files.extend(sources.get(path).map(|oid| (path.clone(), oid.clone())));
             }
         }
-        // Encrypting a file again changes nothing for a container that gets its plain text.
+        // Leave out the files that containers get decrypted (`opened`). Encrypting such a file
+        // again changes its object id, but nothing for the container.
         declared.files.retain(|path, _| !stack.resolved.opened.contains_key(path));
         desired.services.insert(name.clone(), declared);
     }
@@ -103,7 +114,8 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
 }
 
 /// Finds the compose services whose first start has to wait because vital variables are unset,
-/// together with the compose services that depend on them.
+/// together with the compose services that depend on them. A variable is *vital* if it is part of a
+/// mount path, a password or a secret.
 fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blanks> {
     let mut found: BTreeMap<String, Blanks> = BTreeMap::new();
     for (name, variables) in &stack.resolved.unset {
@@ -114,6 +126,7 @@ fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blan
     if found.is_empty() {
         return found;
     }
+    // If an encrypted env file may have these variables, the message is to point to it.
     let encrypted_env = encrypted_env_in(&stack.folder(top), top, service);
     found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&encrypted_env));
     let depends_on = stack.model().depends_on();
@@ -133,6 +146,8 @@ fn inspect_mounts(service: &mut DesiredService, top: &Path) {
             *path = real(Path::new(path)).to_string_lossy().into_owned();
         }
     }
+    // A signal to reload does not help with a mount of a single file: the running container keeps
+    // the old file when git replaces it. So the planner has to know those mounts.
     if let FilesAction::Signal(_) = service.policy.files {
         let files = service.files.keys().filter(|path| top.join(path).is_file());
         service.policy.single_files = files.cloned().collect();

@@ -63,8 +63,11 @@ pub(crate) struct Findings {
 /// A stack as far as compose has resolved it.
 struct Tried<'a> {
     reading: Reading<'a>,
+    /// The model. If compose has rejected the stack, this has only the `x-renew` block.
     model: Value,
+    /// The files and lines at which `x-renew` is written.
     places: Option<SettingsPlaces>,
+    /// The names of its compose services in all profiles, if compose could list them.
     names: Option<BTreeSet<String>>,
 }
 
@@ -80,8 +83,11 @@ impl<'a> DryRun<'a> {
 
     /// Checks the stacks of a service and their `x-renew`. Returns their compose projects.
     pub fn check(&mut self, service: &Service) -> Vec<String> {
-        let (errors, warnings) = (self.found.errors.len(), self.found.warnings.len());
+        // The findings from these positions on belong to this service.
+        let (n_errors, n_warnings) = (self.found.errors.len(), self.found.warnings.len());
         let stacks = Vec::from_iter(service.stacks.iter().map(|it| self.check_stack(service, it)));
+        // Check `x-renew` as a run would. A clone has no record of a deployment, so the check gets
+        // an empty one.
         let declarations = Vec::from_iter(stacks.iter().map(|it| Declaration {
             model: &it.model,
             file: it.reading.main(),
@@ -96,31 +102,39 @@ impl<'a> DryRun<'a> {
             let doubt = is_doubtful.then(|| "a stand-in may have caused this".to_owned());
             found.add(error.because(&Cause::StackSettings), doubt);
         }
-        for finding in found.errors[errors..].iter_mut().chain(&mut found.warnings[warnings..]) {
+        // Name the service in the new findings, and make them fit to show.
+        for finding in found.errors[n_errors..].iter_mut().chain(&mut found.warnings[n_warnings..])
+        {
             finding.service = Some(service.name.to_string());
             stacks.iter().for_each(|it| make_public(finding, &it.reading, self.copy));
         }
+        // A project's name may come from an env file, so it passes the same filter for secrets.
         stacks.iter().map(|it| it.reading.sources.hide(Model::new(&it.model).project())).collect()
     }
 
-    /// Checks a file that belongs to no stack, perhaps because it is too broken to be recognised. It may be a
-    /// fragment, so only its form counts.
+    /// Checks a file that belongs to no stack, perhaps because it is too broken to be recognised.
+    /// It may be only a fragment of a stack, so a reference to something undeclared is no error.
+    /// Reported are broken YAML, an unknown key or wrong kind of value, and a failure to read it.
     pub fn check_stray(&mut self, file: &Path) {
         let (directory, files) = (file.with_file_name(""), vec![file.to_owned()]);
         let scope = Scope { directory, files, ..Scope::default() };
         let mut reading = Reading::new(self.compose, self.copy, scope);
         let Err(Rejection { fault, mut finding, .. }) = reading.resolve() else { return };
-        let has_image = reading.sources.scalars().any(|(_, it)| {
+        // Tell a compose file from the YAML of some other program. It has keys three levels deep,
+        // either below `services` or, in case that word is misspelt, ending in `image`.
+        let is_like_compose = reading.sources.scalars().any(|(_, it)| {
             it.keys.len() == 3 && (it.keys[0] == "services" || it.keys[2] == "image")
         });
         let is_other_yaml =
-            reading.scan.document(file).is_ok_and(|it| !it.is_string()) && !has_image;
+            reading.scan.document(file).is_ok_and(|it| !it.is_string()) && !is_like_compose;
         if [Fault::Syntax, Fault::Shape, Fault::Unread].contains(&fault) && !is_other_yaml {
             make_public(&mut finding, &reading, self.copy);
             self.found.errors.push(*finding);
         }
     }
 
+    /// Has compose read the stack that consists of `files`, and adds the errors and warnings to
+    /// `found`. Returns what the check of `x-renew` needs.
     fn check_stack(&mut self, service: &Service, files: &[PathBuf]) -> Tried<'a> {
         let mut reading = self.reading(service, files);
         let mut result = reading.resolve();
@@ -128,9 +142,11 @@ impl<'a> DryRun<'a> {
         // Compose skips the compose services of inactive profiles, so try again with all profiles.
         if reading.sources.scalars().any(|(_, it)| it.keys.iter().any(|key| key == "profiles")) {
             reading.scan.scope.profiles = vec!["*".to_owned()];
-            let whole = reading.resolve();
-            names = whole.as_ref().ok().map(names_in);
-            match (&mut result, whole) {
+            let with_all = reading.resolve();
+            names = with_all.as_ref().ok().map(names_in);
+            match (&mut result, with_all) {
+                // The profiles of a guessed service are unknown, so a host may enable those that
+                // the stack needs.
                 (Err(own), Ok(_)) if !self.guessed.is_empty() => {
                     own.doubt = Some("it passes with all profiles".to_owned());
                 }
@@ -142,6 +158,8 @@ impl<'a> DryRun<'a> {
                 _ => {}
             }
         }
+        // Find the places of `x-renew` in the compose files. A block has effect only in the stack's
+        // own files, and not in those that they include.
         let texts = reading
             .sources
             .texts
@@ -151,15 +169,19 @@ impl<'a> DryRun<'a> {
         let own = &reading.scan.scope.files;
         let places =
             settings_places::find(texts, |file| own.iter().any(|it| it == Path::new(file)));
+        // If compose has rejected the stack, report that. Go on with a model that has only the
+        // `x-renew` block, read from its file alone, so that the block is still checked.
         let model = result.unwrap_or_else(|Rejection { fault, finding, mut doubt }| {
             let block = places.as_ref().and_then(|it| it.blocks.last());
             let document = block.and_then(|(file, _)| reading.scan.document(file.as_ref()).ok());
+            // The files use something that they do not declare. A host may merge them with others.
             if fault == Fault::Incomplete {
                 doubt = doubt.or_else(|| self.passes_merged(files));
             }
             self.found.add(*finding, doubt);
             json!({ KEY: document.unwrap_or_default()[KEY] })
         });
+        // renew does not deploy a compose service with a `provider`, although compose accepts it.
         if let Err(problem) = refuse_providers(Model::new(&model)) {
             self.found.errors.push(Diagnostic::of_problem(reading.main(), &problem));
         }
@@ -171,26 +193,29 @@ impl<'a> DryRun<'a> {
         Tried { reading, model, places, names }
     }
 
+    /// Prepares to have compose read `files` in the copy, with the options of `service`.
     fn reading(&self, service: &Service, files: &[PathBuf]) -> Reading<'a> {
         Reading::new(self.compose, self.copy, scope_in_tree(service, files, self.here, None))
     }
 
-    /// Tries incomplete `files` as an addition to a guessed stack in a folder above: first alone,
-    /// then with all files of the same name below that folder. Returns the doubt to report if
-    /// compose accepts either.
+    /// Tests whether incomplete `files` are meant as an addition to a guessed stack in a folder
+    /// above them. Returns the doubt to report if compose accepts the merged stack.
+    ///
+    /// For `apps/web/compose.yaml`, it first tries the top `compose.yaml` together with that file.
+    /// Then it tries the top file with every `compose.yaml` in the folders below it.
     fn passes_merged(&self, files: &[PathBuf]) -> Option<String> {
         let own = files.first()?;
-        for whole in self.guessed {
-            let first = whole.stacks.concat();
-            let folder = first.first()?.parent()?;
+        for parent in self.guessed {
+            let parent_files = parent.stacks.concat();
+            let folder = parent_files.first()?.parent()?;
             let is_part = |it: &PathBuf| it.starts_with(folder) && it.parent() != Some(folder);
             if !is_part(own) {
                 continue;
             }
-            let alike = self.copy.files.iter().filter(|it| it.file_name() == own.file_name());
-            for parts in [files.to_vec(), alike.filter(|it| is_part(it)).cloned().collect()] {
-                if self.reading(whole, &[first.clone(), parts].concat()).resolve().is_ok() {
-                    return Some(format!("it passes as a part of {}", first[0].display()));
+            let same_name = self.copy.files.iter().filter(|it| it.file_name() == own.file_name());
+            for parts in [files.to_vec(), same_name.filter(|it| is_part(it)).cloned().collect()] {
+                if self.reading(parent, &[parent_files.clone(), parts].concat()).resolve().is_ok() {
+                    return Some(format!("it passes as a part of {}", parent_files[0].display()));
                 }
             }
         }
@@ -203,6 +228,7 @@ impl<'a> DryRun<'a> {
         let names = reading.stand_ins.public_names(&reading.sources).into_iter();
         let files = reading.absent.iter().map(|it| self.copy.shown(it));
         let mut all = Vec::from_iter(names.map(str::to_owned));
+        // Leave out a file whose path contains a stand-in, since no host has it under that name.
         all.extend(BTreeSet::from_iter(files.filter(|it| !reading.stand_ins.occur_in(it))));
         let message = format!("{STAND_INS}{}", all.join(", "));
         let problem = ValueError::new(message, "the host has to supply or decrypt these");
@@ -225,6 +251,8 @@ impl Tried<'_> {
     /// Returns true if an `error` in `x-renew` may come from a stand-in.
     fn may_have_made_up(&self, error: &Diagnostic) -> bool {
         let mut evidence = error.message.clone();
+        // This URL must lead to a port that the stack publishes. So a stand-in in the URL or in the
+        // ports can cause the error without appearing in its message.
         if error.path == format!("{KEY}.health.local_url") {
             evidence += &self.model[KEY]["health"].to_string();
             evidence
@@ -234,6 +262,7 @@ impl Tried<'_> {
     }
 }
 
+/// The names of the compose services in a model.
 fn names_in(model: &Value) -> BTreeSet<String> {
     Model::new(model).services().map(|(name, _)| name.clone()).collect()
 }

@@ -12,6 +12,7 @@ use crate::config::default_files::ENCRYPTED_ENV;
 pub fn encrypted_env_in(folder: &Path, base: &Path, service: &Service) -> Option<String> {
     let (name, role) = match &service.encrypted_env {
         Some(name) => (name.as_str(), "stands for `.env`"),
+        // The variables come from `env_command`, so a hint at `encrypted_env` would mislead.
         None if !service.env_command.is_empty() => return None,
         None => (ENCRYPTED_ENV, "stands for `.env` only if encrypted_env names it"),
     };

@@ -32,6 +32,8 @@ pub(super) struct TargetFiles {
 impl TargetFiles {
     /// Finds the files. Starts no git if the stored answers are those of the target.
     pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
+        // A discovered service has one stack, whose files discovery has listed. Prefer the list of
+        // the target if that is newer. A `flaw` is a reason not to deploy from these files.
         if let Some(Member { folder, files, flaw, .. }) = &service.discovered {
             let newer = resolver.memory.newer_folders.get(folder);
             let files = newer.map_or(files, |it| &it.files);
@@ -45,14 +47,18 @@ impl TargetFiles {
         if !service.may_have_folders() {
             return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
         }
+        // `stored.has_file` has git's answers of an earlier run, for the git tree `stored.tree`.
         let stored = FolderFiles::of(state, service.name.as_str());
         let key = |path: &Path| resolver.git().base().join(path).to_string_lossy().into_owned();
+        // `stacks_in` replaces each folder with its compose files, and asks the closure which files
+        // exist. Do that first with the stored answers, and then for the target.
         let earlier = service.stacks_in(&|path| stored.has_file.get(&key(path)) == Some(&true));
         let (answers, failure) = (RefCell::new(BTreeMap::new()), OnceCell::new());
         let stacks = service.stacks_in(&|path| {
             let path = key(path);
             let has_file = match stored.has_file.get(&path) {
                 Some(known) if stored.tree == resolver.tree() => *known,
+                // Git has failed once, so do not ask it again. The result is discarded below.
                 _ if failure.get().is_some() => false,
                 _ => resolver.has_file(&path).unwrap_or_else(|problem| {
                     failure.get_or_init(|| problem);
@@ -69,7 +75,8 @@ impl TargetFiles {
         TargetFiles { stacks, earlier, problem: None, unstored: (found != stored).then_some(found) }
     }
 
-    /// The files that a stack had before the target, which may have brought an override file.
+    /// Returns the files with which the stack at `index` last resolved. Its last model is stored
+    /// under that list, which differs from the target's if a commit has added an override file.
     pub fn earlier(
         &self,
         index: usize,
@@ -78,6 +85,8 @@ impl TargetFiles {
         state: &StateDir,
     ) -> Option<Vec<PathBuf>> {
         let Some(member) = &service.discovered else { return self.earlier.get(index).cloned() };
+        // For a discovered service, take the files of the cached model. They count only if one of
+        // them lies in the service's present folder.
         let mut files = Vec::new();
         for file in state.cached(service.name.as_str(), index)?.files() {
             files.push(file.strip_prefix(base).ok()?.to_owned());
@@ -85,7 +94,8 @@ impl TargetFiles {
         files.iter().any(|file| file.starts_with(&member.folder)).then_some(files)
     }
 
-    /// Stores the answers, once the stacks have resolved. A failure must not prevent healing.
+    /// Stores git's answers, once the stacks have resolved. Does nothing without the service's
+    /// `lock`. A failure is only logged, since it must not prevent healing.
     pub fn store(&self, state: &StateDir, lock: Option<&ServiceLock>) {
         if let (Some(found), Some(lock)) = (&self.unstored, lock)
             && let Err(problem) = found.store(state, lock)

@@ -14,6 +14,7 @@ use crate::stacks::model::devices::named_devices;
 pub struct NewerKey {
     pub name: &'static str,
     since: (u32, u32),
+    /// Returns true if a compose service of the stack uses the key.
     is_in: fn(&Stack, &Value) -> bool,
 }
 
@@ -67,12 +68,13 @@ const ALL: [NewerKey; 9] = [
     },
 ];
 
+/// The networks that a compose service joins, each with its options for that network.
 fn networks(service: &Value) -> impl Iterator<Item = (&String, &Value)> {
     service["networks"].as_object().into_iter().flatten()
 }
 
 impl NewerKey {
-    /// Returns true if a compose service has this key, and the compose of its stack does not act on it.
+    /// Returns true if a compose service has this key, and its stack's compose does not act on it.
     pub fn is_ignored(&self, stack: &Stack, service: &Value) -> bool {
         stack.compose_is_before(self.since) && (self.is_in)(stack, service)
     }

@@ -21,34 +21,42 @@ use crate::stacks::model::Model;
 use crate::stacks::resolve::spec::StackSpec;
 use crate::state::{Resolved, StateDir};
 
-/// Returns the stacks of a service if it is leaving. `base` is `repo.dir` within the tree.
+/// Returns the empty stacks of a service that is leaving, and the list of what to remove. Returns
+/// `None` for any other service. `base` is `repo.dir` within the tree.
 ///
 /// # Errors
-/// Fails if its record cannot be read.
+/// Fails if its record (the service's state file) cannot be read.
 pub(super) fn stacks(
     service: &Service,
     base: &Path,
     state: &StateDir,
 ) -> Result<Option<(Vec<Stack>, Leaving)>, Problem> {
+    // `member` describes the discovered folder. It has a `departure` once it has left git.
     let Some(member) = &service.discovered else { return Ok(None) };
     let Some(departure) = member.departure else { return Ok(None) };
     let name = service.name.as_str();
     let spec = StackSpec::new(service, &Vec::from_iter(member.files()), base);
     let (record, last) = (state.record(name)?, state.last_resolved(name, &spec.key_text()));
+    // The record has no `depends_on`, so the order comes from the last model that resolved.
     let depends_on =
         last.as_ref().map(|last| Model::new(&last.model).depends_on()).unwrap_or_default();
+    // `attempts` are changes that have begun, and may have created containers too.
     let projects = record.projects.keys().chain(record.attempts.keys());
     let (mut list, mut removed) = (Vec::new(), Vec::new());
     for project in projects.collect::<BTreeSet<_>>() {
+        // `record.left` has compose services that git dropped earlier and that still have
+        // containers.
         let recorded = [&record.projects, &record.left].map(|all| all.get(project));
         let recorded = recorded.into_iter().flatten().flat_map(|past| &past.services);
         let begun = record.attempts.get(project).into_iter().flat_map(|all| all.keys());
         let names = recorded.clone().map(|(name, _)| name).chain(begun).cloned().collect();
+        // `waves` gives the order of starting. Removal goes the other way.
         let order = waves(&names, &depends_on).into_iter().rev().flatten();
         removed.extend(order.map(|name| ServiceKey::new(project, &name)));
         let resolved = Resolved {
             model: json!({ "name": project, "services": {} }),
             compose_version: last.as_ref().map(|it| it.compose_version.clone()).unwrap_or_default(),
+            // The paths of the repository that the deployed containers mount.
             sources: recorded.flat_map(|(_, past)| past.files.clone()).into_map(),
             ..Resolved::default()
         };
@@ -61,6 +69,7 @@ pub(super) fn stacks(
         removed,
         depends_on,
         volumes,
+        // Why the removal may be a mistake, as when many folders leave at once.
         doubt: departure.doubt(),
     };
     Ok(Some((list, leaving)))

@@ -13,7 +13,9 @@ use crate::problem::{Cause, Problem};
 use crate::stacks::model::Model;
 use crate::stacks::model::overlap::{StopsFirst, obstacle, restarted_with};
 
-/// Warns of the obstacles that the compose files show.
+/// Warns of each compose service in the working tree that is set to start first and cannot. For one
+/// that can, warns of dependents with `restart: true`, since recreating those interrupts requests
+/// all the same.
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
@@ -27,9 +29,11 @@ pub(crate) fn obstacles_to_overlap(
         let model = Model::new(&stack.model);
         for (name, declared) in model.services() {
             let policy = service.for_compose_service(name);
+            // `Lasting` excludes one-shot jobs, which have no running container to overlap with.
             if policy.update_order == UpdateOrder::StartFirst
                 && model.lifetime(name, declared) == Lifetime::Lasting
             {
+                // `policy.data` says whether the old and the new container may share their data.
                 match obstacle(model, name, None, policy.data) {
                     Some(why) => found.push(explain(name, &why)),
                     None => found.extend(restarted_with(model, name)),
@@ -40,8 +44,10 @@ pub(crate) fn obstacles_to_overlap(
     Ok(found)
 }
 
+/// Words the warning for the compose service `name`, with the remedy that fits the obstacle.
 fn explain(name: &str, why: &StopsFirst) -> Problem {
     let message = match why {
+        // Only the compose file was looked at. The image may still have a health check.
         StopsFirst::NoHealthCheck => format!("{name} stops first: {why} in its compose file"),
         _ => format!("{name} stops first: {why}"),
     };

@@ -14,12 +14,14 @@ use crate::text::sanitize::shell_word;
 
 /// Returns the warning if renew runs in one of the service's stacks. `here` is `repo.dir`.
 pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Problem> {
+    // The container that renew runs in, if it runs in one.
     let own = container::own()?;
     let index = stacks.list.iter().position(|stack| stack.runs_renew())?;
     let message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
-    // Compose by hand would bypass the limits of `contained`, and would get neither decrypted files
-    // nor the output of `env_command`.
+    // Suggest a command only if compose made renew's container and the stack is still in git.
+    // Compose by hand would also bypass the limits of `contained`, and would get neither decrypted
+    // files nor the output of `env_command`.
     let works_by_hand = own.compose.is_some()
         && stacks.leaving.is_none()
         && service.contained.is_none()
@@ -32,7 +34,8 @@ pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Proble
             ..scope_in_tree(service, files, here, service.env_file.clone())
         };
         let options = Vec::from_iter(scope.args().into_iter().map(shell_word)).join(" ");
-        // The image of `make image` is in no registry.
+        // An image name without a slash is taken for a local build (`make image`), which no
+        // registry has.
         let pull = if own.image.contains('/') { " --pull always" } else { "" };
         format!("to update it, run `docker compose {options} up -d{pull}` on the host")
     });

@@ -12,7 +12,9 @@ use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 use crate::stacks::source::worktree::Moving;
 
-/// Returns the policy of a compose service. `changes` applies unless its mode is `observe`.
+/// Returns the planner's policy for a compose service, with its `per_service` settings applied.
+/// `changes` says whether this run may change containers. It is overruled if the compose service
+/// has the mode `observe`.
 pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
     let effective = service.for_compose_service(compose_service);
     Policy { changes: in_mode(effective.mode, changes), ..effective.planner }
@@ -34,6 +36,7 @@ pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetc
         declared["pull_refresh_after"].as_str(),
     );
     match service.for_compose_service(compose_service).image_check {
+        // `follows` means that the tag is pulled again when the registry has a new image for it.
         ImageCheck::Local if fetch.follows() => Fetch::Missing,
         ImageCheck::Local | ImageCheck::Registry => fetch,
     }
@@ -76,9 +79,15 @@ fn parse_period(text: &str) -> Option<Duration> {
     (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
 }
 
-/// Returns the files that may be checked out from the target commit. A file stays if only compose
-/// services that wait or may not change mount it.
+/// Returns which of a service's mounted files may be checked out from the commit to deploy. `waits`
+/// has the compose services whose change has to wait.
+///
+/// If `web` waits, the `nginx.conf` that it mounts must stay as it is, or the running container
+/// would see the new version early. A file is checked out all the same if a compose service that
+/// may change mounts it too.
 pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
+    // Nothing moves if the whole service waits, or if its stack has left git and any part of the
+    // removal waits.
     if waits.all.is_some() || desired.leaving.is_some() && !waits.is_empty() {
         return Moving::Nothing;
     }
@@ -94,10 +103,13 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
             list.push(service);
         }
     }
+    // If no compose service may change, no file moves at all. A service that merely has no compose
+    // services does not hold its files back, unless it is only observed.
     let nothing_changes = desired.changes == Changes::Observed || !staying.is_empty();
     if moving.is_empty() && nothing_changes {
         return Moving::Nothing;
     }
+    // The files that stay: those of the staying compose services, minus those that others mount.
     let mut paths: BTreeSet<String> =
         staying.iter().flat_map(|service| service.files.keys()).cloned().collect();
     for path in moving.iter().flat_map(|service| service.files.keys()) {

@@ -22,6 +22,7 @@ pub fn containers_of(model: Model<'_>) -> Vec<String> {
     for (name, service) in model.services() {
         for number in 1..=model.replicas(service).min(NUMBERED_MAX) {
             containers.push(match service["container_name"].as_str() {
+                // `plain` turns the `$$` of a model back into `$`.
                 Some(fixed) => format!("container {}", plain(fixed)),
                 None => format!("container {}-{name}-{number}", model.project()),
             });
@@ -35,6 +36,8 @@ pub fn taken_by(stack: &Stack) -> BTreeSet<String> {
     used_by(stack, true)
 }
 
+/// Lists the networks and volumes that compose services with at least one replica use: either the
+/// `external` ones, or all the others.
 fn used_by(stack: &Stack, external: bool) -> BTreeSet<String> {
     let model = stack.model();
     let mut used = BTreeSet::new();

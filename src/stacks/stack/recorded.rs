@@ -23,9 +23,9 @@ use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path::is_gone;
 
 impl Stacks {
-    /// Returns a copy in which waiting compose services have their recorded definitions. The
-    /// `pinned` compose services always get theirs, because their tag may name another image than
-    /// the deployed one.
+    /// Returns a copy in which the compose services that wait (`waits`) have their recorded
+    /// definitions, where these differ from git's. A waiting one that is also `pinned` always gets
+    /// its own, because its tag may name another image than the deployed one.
     pub fn with_recorded(
         &self,
         record: &Record,
@@ -33,7 +33,9 @@ impl Stacks {
         pinned: &BTreeMap<ServiceKey, String>,
     ) -> Stacks {
         let mut list = self.list.clone();
+        // `memory` has the hashes of the recorded definitions, adjusted to the installed compose.
         let memory = self.memory(record);
+        // A project may have several stacks, and each compose service is put into only one.
         let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
         for stack in &mut list {
             let project = stack.project().to_owned();
@@ -52,12 +54,18 @@ impl Stacks {
                 let declared = stack.model().service(name).is_some();
                 // A compose service that git has dropped joins the first stack of its project.
                 let removed = !self.declares_in(&key);
+                // Skip it if no definition is recorded, or if git has it in another stack or in an
+                // inactive profile.
                 if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
                 }
+                // Git's definition will do only if it would make the same container.
                 let differs = !declared
+                    // The container is being rolled back, and not only kept running.
                     || wait.restores()
                     || pinned.contains_key(&key)
+                    // The containers mount other data than git would give them, or were made in
+                    // another directory before renew took them over.
                     || !past.mounted_otherwise.is_empty()
                     || past.elsewhere.is_some()
                     // Git's values are still encrypted, but containers that renew took over may
@@ -65,19 +73,22 @@ impl Stacks {
                     || stack.resolved.encrypted.contains_key(name)
                     || differs(stack, name, past, &remembered.definition, &past.image);
                 if differs && placed.insert(key) {
-                    let wanted = stack.model().service(name).map(|it| it["volumes"].clone());
+                    // Note two things about git's definition before it is overwritten.
+                    let git_volumes = stack.model().service(name).map(|it| it["volumes"].clone());
                     let is_built = stack.resolved.model["services"][name]["build"].is_object();
                     overlay(&mut stack.resolved.model, name, past, &past.image);
                     if is_built && record.images.pullable(past).is_none() {
-                        // A registry may have a stranger's image under the name of one that was built here.
+                        // A registry may have a stranger's image under the name of one that was
+                        // built here.
                         stack.resolved.model["services"][name]["pull_policy"] = json!("never");
                     }
                     if past.elsewhere.is_some() {
                         let service = &mut stack.resolved.model["services"][name];
-                        mount_as_before(service, past, &wanted.unwrap_or_default());
+                        mount_as_before(service, past, &git_volumes.unwrap_or_default());
                         give_files_as_before(service, past);
                     }
                     mount_otherwise(&mut stack.resolved.model, name, past);
+                    // `leaving` is set if the whole stack has left git.
                     if let Some(needed) =
                         self.leaving.as_ref().and_then(|it| it.depends_on.get(name))
                     {
@@ -96,6 +107,7 @@ impl Stacks {
         }
         let Stacks { env, fallen_back, renamed, .. } = self;
         let (env, fallen_back, renamed) = (env.clone(), fallen_back.clone(), renamed.clone());
+        // The limits on access to the host must let the service use its recorded resources.
         let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
         Stacks {
             list,
@@ -123,7 +135,8 @@ fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &
 pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str) {
     let mut whole = model["services"][name].as_object().cloned().unwrap_or_default();
     let recorded = past.definition["service"].as_object().cloned().unwrap_or_default();
-    // The image exists, so compose must not build or pull another.
+    // Of git's keys, keep those that a recorded definition never has, such as `depends_on`. Drop
+    // `build` and `pull_policy`: the image exists, so compose must not build or pull another.
     whole.retain(|key, _| {
         NOT_DEFINITION.contains(&key.as_str()) && !["build", "pull_policy"].contains(&key.as_str())
     });
@@ -135,6 +148,7 @@ pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str)
     whole.insert("image".to_owned(), json!(image));
     whole.insert("scale".to_owned(), json!(past.replicas));
     model["services"][name] = Value::Object(whole);
+    // Restore the networks, volumes and other top-level entries that the definition refers to.
     for section in SECTIONS {
         for (other, definition) in past.definition[section].as_object().into_iter().flatten() {
             model[section][other] = definition.clone();
@@ -148,6 +162,7 @@ pub fn overlay(model: &mut Value, name: &str, past: &ServiceRecord, image: &str)
 fn mount_as_before(service: &mut Value, past: &ServiceRecord, declared: &Value) {
     for volume in service.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten() {
         let target = clean(&plain(volume["target"].as_str().unwrap_or_default()));
+        // `binds_elsewhere` has the old host path for each path in the container.
         let had = past.binds_elsewhere.get(&target).filter(|_| volume["type"] == "bind");
         let Some(had) = had else { continue };
         let mut now = declared.as_array().into_iter().flatten();
@@ -169,11 +184,14 @@ fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
         let Some(usages) = service.get_mut(section).and_then(Value::as_array_mut) else { continue };
         usages.retain(|usage| {
             let target = target_of(section, usage);
+            // `new` is the host path in the definition, and `old` the one that the containers had.
             let Some((new, old)) = declared.get(&target).zip(past.binds_elsewhere.get(&target))
             else {
                 return true;
             };
             let (new, had) = (Path::new(new), Path::new(old));
+            // Leave the entry alone if its file comes from git, if both paths are the same file, or
+            // if the old file is gone.
             if past.files.keys().any(|file| new.ends_with(file)) || real(new) == had || is_gone(had)
             {
                 return true;
@@ -206,6 +224,7 @@ fn depend_as_before(
     needed: &BTreeMap<String, Condition>,
     project: &ProjectRecord,
 ) {
+    // Keep only the dependencies that are in the record, without one-shot jobs that have finished.
     for (other, condition) in needed
         .iter()
         .filter(|(name, _)| project.services.get(*name).is_some_and(|it| !it.completed))

@@ -19,16 +19,22 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::state::{Record, Resolved};
 
-/// Finds the recorded compose services that their project no longer declares and another one does.
+/// Finds the renames: compose services that the record (the service's state file) has in one
+/// project, and that the stacks now declare in another. Returns one entry for each pair of old and
+/// new project.
 pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Renamed> {
+    // A discovered folder that was moved in git continues the service of its old place. Its project
+    // is then the heir of the recorded ones, even if no compose service has kept its name.
     let has_moved = service.discovered.as_ref().is_some_and(|member| member.continues().is_some());
     let heir = stacks.first().filter(|_| has_moved && !service.is_leaving()).map(Stack::project);
     let mut all: Vec<Renamed> = Vec::new();
     for (from, past) in &record.projects {
+        // The compose services that the project `from` had and no longer declares.
         let mut gone: BTreeSet<String> = past.services.keys().cloned().collect();
         for stack in stacks.iter().filter(|stack| stack.project() == from) {
             gone.retain(|name| !stack.resolved.services.contains(name));
         }
+        // Group them by the project that declares them now.
         let mut to: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for name in &gone {
             if let Some(stack) = stacks.iter().find(|stack| inherits(stack, from, name, record)) {
@@ -36,9 +42,12 @@ pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Rena
             }
         }
         if !stacks.iter().any(|stack| stack.project() == from) {
-            // If the compose services were renamed too, the folder or the files identify the successor.
-            let first = to.keys().next().copied().or(heir);
-            if let Some(successor) = first.or_else(|| successor_by_files(stacks, record)) {
+            // The whole project has left git, so the compose services without a match go to its
+            // successor too. That is a project that got some of the others, or else that of the
+            // moved folder, or else a new project made of the same compose files.
+            let successor_so_far = to.keys().next().copied().or(heir);
+            if let Some(successor) = successor_so_far.or_else(|| successor_by_files(stacks, record))
+            {
                 to.entry(successor).or_default().extend(gone);
             }
         }
@@ -51,8 +60,9 @@ pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Rena
     all
 }
 
-/// Returns true if the compose service `name` moves from the project `from` into `stack`. If it is
-/// already recorded there, it counts only while an accepted rename is under way.
+/// Returns true if the compose service `name` moves from the project `from` into `stack`. If the
+/// record has that name in both projects, they are two separate compose services, unless an
+/// operator has accepted this rename (`renew accept`) and it is still under way.
 fn inherits(stack: &Stack, from: &str, name: &str, record: &Record) -> bool {
     let to = stack.project();
     let rename = Renamed { from: from.to_owned(), to: to.to_owned(), services: BTreeSet::new() };
@@ -61,7 +71,8 @@ fn inherits(stack: &Stack, from: &str, name: &str, record: &Record) -> bool {
     to != from && stack.resolved.services.contains(name) && is_new
 }
 
-/// Finds an unrecorded project whose compose files are all recorded.
+/// Finds a project that the record does not know, although the service has used all its compose
+/// files before. Only the project's name can have changed then.
 fn successor_by_files<'s>(stacks: &'s [Stack], record: &Record) -> Option<&'s str> {
     for stack in stacks {
         let mut files = stack.spec.files.iter();
@@ -96,6 +107,7 @@ impl Stacks {
     ) -> Result<Stacks, Problem> {
         for renamed in renamed(service, &self.list, record) {
             let containers = clients.engine()?.containers(&renamed.from)?;
+            // Look for a container under the old name. One with a temporary name does not count.
             let remaining = containers.iter().find(|container| {
                 renamed.services.contains(&container.compose_service)
                     && !is_temporary(&container.name)
@@ -105,6 +117,7 @@ impl Stacks {
             if remaining.is_none() && !begun && record.hold.is_none() {
                 continue;
             }
+            // The old project needs no empty stack if git still has a stack for it.
             let known = self.list.iter().any(|stack| stack.project() == renamed.from);
             let successor = self.list.iter().find(|stack| stack.project() == renamed.to);
             if !known && let Some(successor) = successor {
@@ -124,13 +137,17 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
     let mut spec = successor.spec.clone();
     spec.project = Some(renamed.from.clone());
     if let Some(folder) = folder {
+        // Point the files at the old folder, from which the project directory is derived.
         spec.files =
             spec.files.iter().filter_map(|file| Some(folder.join(file.file_name()?))).collect();
     }
+    // Keep the paths of the repository that the old containers mount.
     let mut sources = BTreeMap::new();
     if let Some(past) = record.projects.get(&renamed.from) {
         sources.extend(past.services.values().flat_map(|service| service.files.clone()));
     }
+    // Take general facts, such as compose's version, from the successor, and clear those about its
+    // files and compose services.
     let resolved = Resolved {
         model: json!({ "name": renamed.from, "services": {} }),
         services: BTreeSet::new(),

@@ -18,7 +18,9 @@ use crate::stacks::model::{Model, hooks, referred, variables};
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
 
-/// Respells those entries of a record whose hash differs from the definition in git.
+/// Respells those entries of a record (the service's state file) whose hash differs from that of
+/// the definition in git. A compose service has an entry for its deployed version, and may have
+/// more for a change that has begun and for versions that have failed.
 ///
 /// # Errors
 /// Fails if compose cannot be run.
@@ -28,6 +30,7 @@ pub fn respell(
     stacks: &Stacks,
     desired: &Desired,
 ) -> Result<(), Problem> {
+    // The commit does not resolve, so `stacks` has earlier models, which may be spelt the old way.
     if stacks.fallen_back.is_some() {
         return Ok(());
     }
@@ -46,6 +49,9 @@ pub fn respell(
     Ok(())
 }
 
+/// Respells one entry. `declared` is git's definition, as the installed compose prints it. If the
+/// entry means the same, it takes that definition. Otherwise it keeps its meaning in the new
+/// spelling, so that only the real change shows.
 fn respell_entry(
     clients: &Clients<'_>,
     entry: &mut ServiceRecord,
@@ -53,6 +59,8 @@ fn respell_entry(
     declared: &Value,
 ) -> Result<(), Problem> {
     let is_other_compose = entry.compose_version != stack.resolved.compose_version;
+    // Collect the hashes that git's definition would have had under an earlier renew, and with
+    // compose 2.
     let former = as_earlier_renew(declared, &entry.image);
     let mut spellings = vec![hash(&former)];
     if is_other_compose {
@@ -60,29 +68,35 @@ fn respell_entry(
     }
     // The entry means the same as git's definition if compose had the same inputs, or if git's
     // definition in an older spelling has the entry's hash.
-    let is_declared = stack.only_compose_changed(entry)
+    let means_same = stack.only_compose_changed(entry)
         || spellings.iter().any(|it| it == entry.compared_sha256());
+    // `entry.unlike` marks containers that differed from git when renew took them over. The entry
+    // then has their real definition if that `is_known`, and otherwise git's of that time.
     let is_known = entry.is_known();
     if !entry.definition["service"].is_object() {
-        // A quarantined target keeps only the hash of its definition.
-        if is_declared {
+        // The entry of a version that has failed keeps only the hash of its definition.
+        if means_same {
             entry.definition_sha256 = hash(declared);
         }
         return Ok(());
     }
-    if is_declared && (entry.unlike.is_none() || !is_known) {
+    // Take git's definition, unless that would overwrite the known definition of such containers.
+    if means_same && (entry.unlike.is_none() || !is_known) {
         entry.definition.clone_from(declared);
     } else {
         if is_other_compose {
             read_anew(clients, &mut entry.definition, declared)?;
         }
+        // Remove from `pre_start` hooks what compose has copied into them from their service.
         hooks::inherit(&mut entry.definition["service"], &entry.image);
         assume_present(&mut entry.definition, declared);
     }
     entry.definition_sha256 = hash(&entry.definition);
     entry.compose_version.clone_from(&stack.resolved.compose_version);
+    // For such containers, git is compared with `declared_sha256`, so respell that too. An unknown
+    // definition is marked by the two hashes being equal, so they have to stay equal.
     match &mut entry.unlike {
-        Some(unlike) if is_declared => unlike.declared_sha256 = hash(declared),
+        Some(unlike) if means_same => unlike.declared_sha256 = hash(declared),
         Some(unlike) if !is_known => unlike.declared_sha256.clone_from(&entry.definition_sha256),
         Some(_) | None => {}
     }
@@ -96,6 +110,8 @@ fn read_anew(
     definition: &mut Value,
     declared: &Value,
 ) -> Result<(), Problem> {
+    // Wrap the definition in a compose file of its own. That file lacks the networks and volumes
+    // that the definition refers to, hence `--no-consistency`.
     let (file, _) =
         variables::as_compose_file(&json!({ "services": { "one": definition["service"] } }));
     let model = match clients.compose()?.read(file.as_bytes(), &["--no-consistency"]) {
@@ -104,6 +120,7 @@ fn read_anew(
     };
     let Some(service) = Model::new(&model).service("one") else { return Ok(()) };
     let mut service = Model::new(&model).definition(service)["service"].take();
+    // Keep renew's own note of the ids of the mounted images.
     copy(ServiceRecord::MOUNTED_IMAGES, &definition["service"], &mut service);
     // Take `label_file` and `create_host_path` from git. Versions of compose differ in what they
     // print of these two, and neither is a property of an existing container.
@@ -142,6 +159,7 @@ fn assume_present(definition: &mut Value, declared: &Value) {
 /// [`assume_present`] adds, and with the `image` that its hooks inherit.
 fn as_earlier_renew(declared: &Value, image: &str) -> Value {
     let mut former = declared.clone();
+    // Copying from `Null` removes the key.
     copy("models", &Value::Null, &mut former);
     copy(ServiceRecord::MOUNTED_IMAGES, &Value::Null, &mut former["service"]);
     for hook in hooks::pre_start_mut(&mut former["service"]) {

@@ -49,8 +49,10 @@ pub fn of_cache(config: &Config, service: &Service) -> Secrets {
 }
 
 /// Collects the possible secrets of a stack: environments, secrets, configs outside of git, and
-/// `.env`, whose values may appear in a command or a label. Files of the working tree at `top` are
-/// read below `place`.
+/// `.env`, whose values may appear in a command or a label.
+///
+/// The model's paths are those of the working tree at `top`. Such a file is read below `place`,
+/// which is that tree itself or a private copy of a commit.
 pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {
@@ -59,17 +61,22 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
             secrets.add_variable(name, value.as_str().unwrap_or_default());
         }
     }
+    // The values of the variables from which top-level secrets and configs take their content.
     variables::hidden(model).for_each(|value| secrets.add(&value));
     secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
         for (_, entry) in stack.model().section(section) {
             let file = opened::path_of(entry).map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
+                // `resolved.opened` has the places of the files that renew has decrypted.
                 Some((opened, _)) if stack.resolved.opened.values().any(|it| it == opened) => {
                     read(opened)
                 }
+                // The file of a secret inside the working tree.
                 Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
+                // Any file outside the working tree.
                 Some((outside, Err(_))) => read(outside),
+                // A config inside the working tree counts as public. Or there is no file.
                 Some((_, Ok(_))) | None => String::new(),
             };
             for text in [text.as_str(), entry["content"].as_str().unwrap_or_default()] {
@@ -83,6 +90,8 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     for place in stack.resolved.opened.values() {
         add_opened(place, &mut secrets);
     }
+    // Add the secrets that were noted while the stack was resolved. Its `places` are host paths and
+    // names of networks and volumes, which are *spared*: messages show them whole.
     stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
     stack.resolved.places.iter().for_each(|place| secrets.spare_place(place));
     spare_names(stack, top, &mut secrets);
@@ -92,6 +101,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
 /// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and hiding
 /// them would garble renew's own messages.
 fn add_config(text: &str, secrets: &mut Secrets) {
+    // Drop the lines that only open a section, such as `database:`. Read the rest as an env file.
     let is_key = |line: &&str| line.trim_end().ends_with([':', '{', '[']);
     let is_word = |it: char| it.is_alphabetic() || "_-. \"':{[".contains(it);
     let rest = text.lines().filter(|line| !is_key(line) || !line.trim().chars().all(is_word));
@@ -121,6 +131,7 @@ fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
     }
     let model = stack.model();
     let mut images = model.services().filter_map(|(_, service)| service["image"].as_str());
+    // Reading the compose files is needed only if a part of an image name would be hidden.
     if !images.any(|image| tokens(image).any(|token| secrets.has(token))) {
         return;
     }
@@ -132,6 +143,7 @@ fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
     }
 }
 
+/// Splits a text into its runs of letters and digits: `shop/web:1` gives `shop`, `web` and `1`.
 fn tokens(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|token| !token.is_empty())
 }

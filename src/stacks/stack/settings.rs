@@ -37,6 +37,7 @@ pub(crate) struct Declaration<'a> {
 /// The settings of all stacks of a service.
 #[derive(Clone, Default)]
 pub(crate) struct DeclaredSettings {
+    /// The `x-renew` blocks that apply, at most one for each stack.
     pub blocks: Vec<Block>,
     /// Each value, with its file and line.
     pub values: Vec<(Setting, (PathBuf, usize))>,
@@ -55,14 +56,18 @@ impl DeclaredSettings {
         let mut read = DeclaredSettings::default();
         for stack in stacks {
             let has_block = !stack.model[KEY].is_null();
+            // `reads_stacks` is `stack_settings` in renew.json: whether commits may set anything.
             if service.host_settings.reads_stacks {
                 read.check_places(stack);
                 if has_block {
                     let names = || {
                         Model::new(stack.model).services().map(|(name, _)| name.clone()).collect()
                     };
+                    // `plain` turns the `$$` of a model back into `$`.
                     let settings = serde_json::from_str(&plain(&stack.model[KEY].to_string()))
                         .unwrap_or_default();
+                    // If the service has several stacks, the block is only for the compose services
+                    // of its own stack (`only_for`).
                     read.add(
                         service,
                         stack,
@@ -70,6 +75,7 @@ impl DeclaredSettings {
                     );
                     read.check_names(stack, &record);
                 } else if stack.places.is_some_and(|places| !places.dropped.is_empty()) {
+                    // The stack has no valid block, but one that is misspelt or misplaced.
                     read.keep_released(stack, &record());
                 }
             } else if has_block && service.contained.is_some() {
@@ -92,6 +98,8 @@ impl DeclaredSettings {
         Some(first.with_message(messages.join("; ")))
     }
 
+    /// Warns of each block that has no effect (`dropped`), because it is misspelt or misplaced.
+    /// Reports an error if the stack has more than one block that compose reads.
     fn check_places(&mut self, stack: &Declaration<'_>) {
         let Some(SettingsPlaces { blocks, dropped, .. }) = stack.places else { return };
         for (file, line) in dropped {
@@ -125,14 +133,16 @@ impl DeclaredSettings {
             let problem = ValueError::new("is not a compose service of this stack", hint);
             let finding = stack.finding(&format!("{KEY}.per_service.{name}"), problem);
             let record = record();
+            // Was the entry in the deployed settings already, and did it name nothing then? If the
+            // record still has that compose service, this commit has removed or renamed it.
             let is_released = record
                 .settings
                 .released
                 .iter()
                 .any(|block| block.settings["per_service"].get(name).is_some());
-            let has_left =
+            let was_deployed =
                 record.service(&ServiceKey::new(Model::new(stack.model).project(), name)).is_some();
-            if is_released && !has_left {
+            if is_released && !was_deployed {
                 self.warnings.push(finding);
             } else {
                 self.errors.push(finding);
@@ -143,6 +153,7 @@ impl DeclaredSettings {
     /// Keeps the block of the deployed release if git's block is misspelt or in the wrong place,
     /// since its author did not mean to remove the settings.
     fn keep_released(&mut self, stack: &Declaration<'_>, record: &Record) {
+        // Find this stack's block: one that is for all stacks, or for some of its compose services.
         let released = record.settings.released.iter().find(|block| {
             block
                 .only_for
@@ -150,13 +161,18 @@ impl DeclaredSettings {
                 .zip(stack.names)
                 .is_none_or(|(theirs, own)| !theirs.is_disjoint(own))
         });
+        // The last warning is the one that `check_places` has just given about git's block.
         if let Some((block, warning)) = released.zip(self.warnings.last_mut()) {
             warning.message += ", so the settings of the release still hold";
             self.blocks.push(block.clone());
         }
     }
 
+    /// Checks the values of a stack's block, and adds the block to the settings. `host` is the
+    /// service as renew.json configures it.
     fn add(&mut self, host: &Service, stack: &Declaration<'_>, block: Block) {
+        // Apply the block to a throwaway copy of the service, only to learn its mistakes. These
+        // come with a key path, to which `placed` adds the file and line.
         let (errors, warnings) = block.apply_to(&mut host.with_settings(&self.blocks));
         let placed = |it: Diagnostic| {
             stack.finding(&it.path, ValueError { message: it.message, hint: it.hint, within: None })
@@ -165,13 +181,14 @@ impl DeclaredSettings {
         self.warnings.extend(warnings.into_iter().map(placed));
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
-            let written = host
+            // A value in the service's own entry in renew.json wins over the one from the commit.
+            let overruling = host
                 .host_settings
                 .values
                 .iter()
                 .find(|it| it.origin == Origin::WrittenEntry && it.overrules(&setting));
-            match written {
-                Some(written) if written.value == setting.value => {}
+            match overruling {
+                Some(overruling) if overruling.value == setting.value => {}
                 Some(_) => self.warnings.push(stack.finding(
                     &path,
                     ValueError::new(
@@ -205,6 +222,8 @@ impl DeclaredSettings {
                 "set any other address in renew.json",
             ));
         }
+        // These settings exist once for the whole service, so look for an earlier stack that gives
+        // the same key another value.
         let is_for_all = key.starts_with("verify.") || key.starts_with("health.");
         let (_, (file, line)) = self
             .values
@@ -218,12 +237,15 @@ impl DeclaredSettings {
 }
 
 impl Declaration<'_> {
-    /// The place of a key, or of the nearest one above it.
+    /// The file and line of a key path such as `x-renew.verify.ports`. If that key has no known
+    /// line, the nearest key above it is used, and then the start of the block or of the stack's
+    /// file.
     fn place_of(&self, path: &str) -> (&Path, usize) {
         let Some((places, (file, line))) = self.places.and_then(|it| Some((it, it.blocks.last()?)))
         else {
             return (self.file, 1);
         };
+        // With a final dot, the first prefix to be tried is the whole path.
         let path = path.replace('"', "") + ".";
         let mut above = path.rmatch_indices(['.', '[']).map(|(end, _)| &path[..end]);
         (file.as_ref(), *above.find_map(|path| places.lines.get(path)).unwrap_or(line))
@@ -251,7 +273,7 @@ pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
     }
 }
 
-/// A finding as a run reports it.
+/// Turns a finding, the form that `renew validate` prints, into the problem that a run reports.
 pub(crate) fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
     Problem::setup(cause, in_words(finding), finding.hint.as_deref().unwrap_or("correct it in git"))
 }
@@ -272,6 +294,7 @@ fn is_published(model: Model<'_>, url: &str) -> bool {
         .unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
         .to_string();
     let mut ports = model.services().flat_map(|(_, service)| service["ports"].as_array()).flatten();
+    // The port must be published for TCP, on all addresses or on the one in the URL.
     host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
         && ports.any(|port| {
             port["published"] == wanted

@@ -45,7 +45,8 @@ pub struct Stacks {
     pub list: Vec<Stack>,
     /// The secret env file beside the repository.
     pub env: Env,
-    /// The reason why the target does not resolve. If set, `list` has the last resolved models.
+    /// The reason why the *target*, the commit to deploy, cannot be used. If a stack does not
+    /// resolve, `list` has its last resolved model. An error in `x-renew` is noted here too.
     pub fallen_back: Option<Problem>,
     /// Recorded projects that the target renames. Each old name has a stack without services at the
     /// end of `list`.
@@ -72,7 +73,8 @@ impl Stacks {
         }
     }
 
-    /// Resolves every stack of a service.
+    /// Resolves every stack of a service. The `resolver` reads the target commit. Only a caller
+    /// with the service's `lock` writes the cache.
     ///
     /// # Errors
     /// Fails if a stack does not resolve and has no earlier model, or if the run is interrupted.
@@ -84,43 +86,53 @@ impl Stacks {
         clients: &Clients<'_>,
     ) -> Result<Stacks, Problem> {
         let base = resolver.git().base();
+        // A service whose folder has left git has no compose files. It gets empty stacks.
         if let Some((list, leaving)) = leaving::stacks(service, base, state)? {
             return Ok(Stacks { leaving: Some(leaving), ..Stacks::new(list, Env::None) });
         }
         let mut list = Vec::new();
+        // Get the secret variables, from the env file or `env_command`. If that fails, go on with
+        // the earlier models, so that containers can still be healed.
         let (env, mut fallen_back) = match env_of(service, resolver, clients) {
             Ok(env) => (env, None),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => (Env::Lost, Some(problem)),
         };
         let target = TargetFiles::find(service, resolver, state);
+        // A problem that keeps every stack from resolving, so that compose need not be tried.
         let obstacle = fallen_back.clone().or(target.problem.clone());
         let now = clients.clock.now();
         for (index, files) in target.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, base);
             let cached = state.cached(service.name.as_str(), index);
             if let Some(cached) = &cached {
+                // Take compose's version from the cache if possible, which saves asking for it.
                 resolver.reuse_version(cached);
             }
-            let holds = |cached: &Resolved| {
+            // A cached model is valid if the stack's configuration, the settings for decrypting and
+            // all inputs are unchanged. A contained service also needs `reached`, the paths outside
+            // the commit, which a model from before it was contained lacks.
+            let is_valid = |cached: &Resolved| {
                 obstacle.is_none()
                     && cached.spec == spec.key_text()
                     && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
                     && is_current(resolver, cached, &spec, &env, now)
             };
-            let result = match (&obstacle, cached.filter(holds)) {
+            let result = match (&obstacle, cached.filter(is_valid)) {
                 (Some(problem), _) => Err(problem.clone()),
                 (None, Some(cached)) => Ok(cached),
                 (None, None) => {
                     let place = CachePlace { service, index, state, lock };
                     let compose = || run_compose(service, &spec, &env, resolver, clients);
-                    place.fill(clients, resolver, &holds, &compose)
+                    place.fill(clients, resolver, &is_valid, &compose)
                 }
             };
             let (spec, resolved) = match result {
                 Ok(resolved) => (spec, resolved),
                 Err(problem) => {
+                    // Fall back on the last model that resolved. The target may have changed the
+                    // stack's list of files, so look under the earlier list too.
                     let earlier = target.earlier(index, service, base, state);
                     let earlier = earlier.map(|files| StackSpec::new(service, &files, base));
                     let last = [spec].into_iter().chain(earlier).find_map(|spec| {
@@ -135,6 +147,7 @@ impl Stacks {
             list.push(Stack::with_hashed_inputs(spec, resolved));
         }
         if fallen_back.is_none() {
+            // Remember which compose files the target has, so that the next run need not ask git.
             target.store(state, lock);
         }
         Stacks { fallen_back, ..Stacks::new(list, env) }
@@ -191,6 +204,9 @@ impl Stacks {
         let mut memory = record.memory();
         for stack in &self.list {
             let model = stack.model();
+            // `recorded` and `old` are parts of the record, the service's state file. `past` and
+            // `remembered` are their copies for the planner, which are adjusted below. The planner
+            // sees a change where a hash in the copy differs from git's.
             let Some(past) = memory.projects.get_mut(model.project()) else { continue };
             let Some(recorded) = record.projects.get(model.project()) else { continue };
             for (name, value) in model.services() {
@@ -199,19 +215,24 @@ impl Stacks {
                 let definition = model.definition(value);
                 // The hash is lazy, because an unchanged compose service does not need it.
                 let hash = LazyCell::new(|| sha256(&definition.to_string()));
+                // `unlike` marks containers that differed from git when renew took them over.
                 if old.unlike.is_some() && old.runs_as_declared(&hash) {
                     // Git now declares the definition that the container already had.
                     remembered.definition.clone_from(&old.definition_sha256);
                     remembered.unlike.clear();
                 }
                 let env = &stack.resolved.env_sha256;
-                let waits = self.env.is_lost() && remembered.env != *env;
-                if stack.only_compose_changed(old) || waits {
+                // The secret env file is unreadable, and the container was made from another
+                // version of it than the model. Leave the container alone until the file is back.
+                let awaits_env = self.env.is_lost() && remembered.env != *env;
+                if stack.only_compose_changed(old) || awaits_env {
                     remembered.definition.clone_from(&hash);
-                    if waits {
+                    if awaits_env {
                         remembered.env.clone_from(env);
                     }
                 } else if old.definition != definition {
+                    // The definition has really changed. Tell the planner where the data is now,
+                    // which keys differ, and which decrypted files have new content.
                     if remembered.definition != *hash {
                         remembered.data_mounts = data_mounts(old);
                     }
@@ -223,8 +244,9 @@ impl Stacks {
         memory
     }
 
-    /// Returns the hash of a recorded definition, or of the declared one if only compose's version
-    /// changed. Reads no disk.
+    /// Returns the hash under which a `recorded` definition is to be compared with git's. If only
+    /// compose's version has changed, that is the hash of git's definition, so that the two count
+    /// as equal. Otherwise it is the recorded hash. Reads no disk.
     pub fn comparable_hash(&self, key: &ServiceKey, recorded: &ServiceRecord) -> String {
         for stack in &self.list {
             if stack.project() == key.project
@@ -273,6 +295,7 @@ impl Stacks {
         let mut paths = BTreeSet::new();
         for Stack { spec, resolved, .. } in &self.list {
             paths.extend(spec.files.iter().map(|file| file.to_string_lossy().into_owned()));
+            // `tracked` has the files that compose read, and `sources` those that containers mount.
             paths.extend(resolved.tracked.keys().chain(resolved.sources.keys()).cloned());
             paths.extend(resolved.submodules.iter().cloned());
         }
@@ -303,7 +326,8 @@ impl Stacks {
         used
     }
 
-    /// The part of the target that cannot be used, if there is one.
+    /// Says what keeps the target from being used: its `x-renew` settings, the secret env file or
+    /// the stack itself. `None` if nothing does.
     pub(crate) fn unusable(&self) -> Option<Unusable> {
         if self.fallen_back.as_ref()?.cause == Cause::StackSettings {
             return Some(Unusable::Settings);
@@ -333,6 +357,7 @@ fn run_compose(
     let plain = PlainFiles::lay_out(service, spec, env, resolver, clients)?;
     let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
     match &service.contained {
+        // The limits of `contained` apply to the host paths that files and links lead to.
         Some(_) => resolver.with_reached(resolved, spec, env),
         None => Ok(resolved),
     }
@@ -347,7 +372,7 @@ struct CachePlace<'a> {
 }
 
 impl CachePlace<'_> {
-    /// Returns a model that another run has just resolved, if `holds` finds it still valid, and
+    /// Returns a model that another run has just resolved, if it passes `is_valid`, and
     /// otherwise calls `compose`. A caller without the lock cannot write the cache, and leaves the
     /// model in memory for the next caller. A failure to store the model is only logged, because a
     /// full disk must not prevent healing.
@@ -355,19 +380,23 @@ impl CachePlace<'_> {
         self,
         clients: &Clients<'_>,
         resolver: &Resolver<'_>,
-        holds: &dyn Fn(&Resolved) -> bool,
+        is_valid: &dyn Fn(&Resolved) -> bool,
         compose: &dyn Fn() -> Result<Resolved, Problem>,
     ) -> Result<Resolved, Problem> {
         let CachePlace { service, index, state, lock } = self;
+        // The slot is this stack's place in the memory of the process. Taking it waits for any
+        // other run that is resolving the same stack, and yields a model that such a run could not
+        // store.
         let slot =
             clients.process_cache().map(|it| it.models.of(service, index, resolver.all_services()));
         let slot = slot.unwrap_or_default();
-        let (_turn, left) = slot.take();
-        if let Some(stored) = state.cached(service.name.as_str(), index).filter(holds) {
+        let (_turn, unstored) = slot.take();
+        if let Some(stored) = state.cached(service.name.as_str(), index).filter(is_valid) {
             return Ok(stored);
         }
-        let model =
-            left.filter(holds).map_or_else(|| clients.while_prefetching_info(compose), Ok)?;
+        let model = unstored
+            .filter(is_valid)
+            .map_or_else(|| clients.while_prefetching_info(compose), Ok)?;
         match lock.map(|lock| state.cache(lock, index, &model)) {
             None => slot.leave(&model),
             Some(Err(problem)) => log::warn!("{problem}"),
@@ -382,10 +411,12 @@ impl CachePlace<'_> {
 /// out, since a separate check protects their data.
 fn data_mounts(past: &ServiceRecord) -> BTreeMap<String, MountSource> {
     let mut mounts = BTreeMap::new();
+    // `elsewhere` is the other directory, for containers that were made in one.
     for (target, data) in written_at(&past.definition).filter(|_| past.elsewhere.is_none()) {
         let source = match data {
             Data::Volume(name) => MountSource::Volume(name),
             Data::Path(path) => {
+                // Keep a folder, or a single file that does not come from git.
                 let is_tracked = past.files.keys().any(|file| path.ends_with(file));
                 if !path.is_dir() && (is_tracked || !path.is_file()) {
                     continue;

@@ -48,6 +48,8 @@ pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, t
             let known = PresentService { definition, files: &declared.files, top };
             let former = former_inputs(stack, top);
             for entry in all {
+                // `inputs` is a hash of what compose read. If it matches when computed the old way,
+                // nothing has changed, so store it as it is computed now.
                 if entry.inputs == former {
                     entry.inputs.clone_from(&stack.inputs);
                 }
@@ -57,7 +59,8 @@ pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, t
     }
 }
 
-/// Returns the current, attempted and quarantined entries of a compose service.
+/// Returns all entries that a record has for a compose service: that of the deployed version, that
+/// of a change which has begun, and those of versions that have failed (are *quarantined*).
 pub(super) fn entries<'r>(
     record: &'r mut Record,
     project: &str,
@@ -76,8 +79,10 @@ pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
         return;
     }
     let declared = sha256(&known.definition.to_string());
+    // First the definition, which lacks the values of the variables behind configs and secrets.
     if entry.definition.is_null() {
-        // A quarantined target keeps only the hash of its definition.
+        // The entry of a failed version keeps only the hash of its definition. Update the hash if
+        // it is that of the present definition in one of its earlier forms.
         let mut former = variables::as_before(known.definition).into_iter();
         if former.any(|former| sha256(&former.to_string()) == entry.definition_sha256) {
             entry.definition_sha256.clone_from(&declared);
@@ -85,14 +90,16 @@ pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
     } else if variables::complete(&mut entry.definition, known.definition) {
         entry.definition_sha256 = sha256(&entry.definition.to_string());
     }
+    // An extra slash after the repository's root, as in `/srv/app//conf`, is no change either.
     if entry.definition != *known.definition
         && differs_by_the_root(&entry.definition, known.definition, &escaped(known.top))
     {
         entry.definition.clone_from(known.definition);
         entry.definition_sha256.clone_from(&declared);
     }
-    // Add a missing file only if the definition is unchanged, since a new mount is a real change. A
-    // recorded file is updated if it only lacks the mark of an executable.
+    // Then the mounted files. Add a missing file only if the definition is unchanged, since a new
+    // mount is a real change. Update a recorded file if its id only lacks `PROGRAM`, the suffix
+    // that marks an executable.
     let same = entry.definition_sha256 == declared;
     for (path, content) in known.files {
         let recorded = entry.files.get(path);
@@ -100,6 +107,7 @@ pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
             entry.files.insert(path.clone(), content.clone());
         }
     }
+    // An entry that still differs may have gaps left, so a later run looks at it again.
     entry.whole = same && entry.files == *known.files;
 }
 
@@ -138,6 +146,7 @@ fn without_extra_slash(former: &str, top: &str) -> String {
     while let Some(at) = rest.find(top) {
         let (before, behind) = (&rest[..at], &rest[at + top.len()..]);
         value.push_str(before);
+        // `top` counts only at the start of a path, and not within `https://x/srv/app/`.
         let begins = !value.ends_with(in_a_name);
         value.push_str(top);
         let without = behind.strip_prefix('/').filter(|rest| !rest.starts_with(in_a_name));
@@ -152,6 +161,7 @@ fn former_inputs(stack: &Stack, top: &Path) -> String {
     let own = stack.folder(top).join(".env");
     let mut read = stack.resolved.clone();
     if !read.untracked.iter().any(|(path, _)| *path == own) {
+        // The stamp is only a placeholder: the hash is made from the content of the file.
         read.untracked.push((own, Stamp::Absent));
         read.untracked.sort_by(|(left, _), (right, _)| left.cmp(right));
     }

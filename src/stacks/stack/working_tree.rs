@@ -26,7 +26,7 @@ use crate::state::StateDir;
 use crate::sys;
 use crate::sys::disk::fs::{real, text_or_empty};
 
-/// The resolution for a stack that may need its encrypted files to resolve.
+/// The advice that is shown if compose rejects a stack which may need its encrypted files.
 const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
 
 /// A stack of the working tree.
@@ -37,7 +37,7 @@ pub struct TreeStack {
     pub folder: PathBuf,
     /// The files that compose may open for it.
     pub files: BTreeSet<PathBuf>,
-    /// The files that it reaches outside git.
+    /// The paths outside git to which its files and links lead, by compose service.
     pub reached: Reached,
 }
 
@@ -53,7 +53,9 @@ pub fn in_working_tree(
     let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
     let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
     let repository = open(clients, config, service.timeouts.git);
+    // The files that git tracks, or `None` if the repository cannot be read.
     let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
+    // Compose must never get files of a contained service that the scan below could not check.
     let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
     let mut stacks = Vec::new();
     for files in &service.stacks {
@@ -61,6 +63,7 @@ pub fn in_working_tree(
         let scope = scope_in_tree(service, files, &here, given);
         let mut scan =
             FileScan { compose: &compose, scope, root: top.clone(), temp: &temp, on_lead: &|_| () };
+        // List the files that compose may open, and refuse special ones, before compose reads them.
         let files = scan.checked_files(authors)?;
         let (text, _) = compose.config(&scan.scope, DEADLINE).map_err(|problem| {
             match service.decrypt_command.is_empty() {
@@ -69,6 +72,7 @@ pub fn in_working_tree(
             }
         })?;
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
+        // Look for paths outside git under the project name that compose has chosen.
         scan.scope.project = Some(Model::new(&model).project().to_owned());
         let reached = with_untracked(scan.reached()?, &top, tracked.as_ref());
         stacks.push(TreeStack { model, folder: scan.scope.directory, files, reached });
@@ -116,6 +120,8 @@ pub(crate) fn host_paths(
             paths.sources.extend(all_asked_paths(model).map(PathBuf::from));
             continue;
         }
+        // Compose has rejected the stack, so parse each file by itself. A mount is then either a
+        // mapping with a `source`, or a text such as `./data:/data`.
         for document in scan.scope.files.iter().filter_map(|file| scan.document(file).ok()) {
             let volumes = Model::new(&document)
                 .services()
@@ -138,6 +144,7 @@ pub(crate) fn host_paths(
 fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
     let NamedFiles { outside: mut reached, files } = named;
     let Some(tracked) = tracked else { return reached };
+    // `users` are the compose services that need the file.
     for (file, users) in files {
         let Ok(inside) = file.strip_prefix(top) else { continue };
         let decisive = if file.exists() { Some(inside) } else { inside.parent() };
@@ -165,15 +172,18 @@ pub(crate) fn settings_in_working_tree(
         let texts = with_included(files, &text)
             .into_iter()
             .map(|(file, text)| (file.display().to_string(), text));
+        // Search the text of the compose files, and of those that they include, for `x-renew`.
         let places =
             settings_places::find(texts, |file| files.iter().any(|own| own == Path::new(file)));
         let mut model = Value::Null;
+        // There is a block, so have compose resolve this one stack, which fills in variables.
         if let Some((file, _)) = places.as_ref().and_then(|it| it.blocks.last()) {
             let alone = Service { stacks: vec![files.clone()], ..service.clone() };
             model =
                 match in_working_tree(clients, config, &alone).ok().and_then(|mut all| all.pop()) {
                     Some(stack) => stack.model,
-                    // The stack may need files or secrets that only its host has.
+                    // The stack may need files or secrets that only its host has. Parse only the
+                    // file with the block, and make a model that has nothing else.
                     None => {
                         let (compose, temp, scope) = (
                             clients.compose()?,
@@ -191,6 +201,7 @@ pub(crate) fn settings_in_working_tree(
                     }
                 };
         }
+        // The keys of `per_service` are checked against the compose services of all profiles.
         let mut names = None;
         if model[KEY]["per_service"].is_object() && model["services"].is_object() {
             let env_file = service.env_file.clone().filter(|file| file.is_file());

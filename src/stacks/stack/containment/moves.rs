@@ -34,28 +34,32 @@ struct LinksAfter {
     of_commit: BTreeMap<PathBuf, PathBuf>,
 }
 
-/// Refuses to move paths to `commit` if that leads an existing mount of a contained service to a
-/// place that it is not allowed. Asks git and the engine only if a link or a submodule moves.
+/// Refuses a checkout of `commit` that would lead an existing mount of a contained service to a
+/// place which `contained.allow` does not list. `moving` has the paths that the checkout would
+/// replace. Asks git and the engine only if a link or a submodule is among them.
 ///
 /// # Errors
-/// `not_allowed`; or git or the engine fails.
+/// Fails with `not_allowed` for such a mount, or if git or the engine fails.
 pub fn refuse_redirected_mounts(
     tree: &Worktree<'_>,
     commit: &Commit,
     moving: &[&Move],
 ) -> Result<(), Problem> {
     let (git, top) = (tree.git, tree.git.top());
+    // `here()` lists the services that run on this host.
     if tree.config.here().all(|service| service.contained.is_none())
         || !moving.iter().any(|one| one.may_change_links() || top.join(&one.path).is_symlink())
     {
         return Ok(());
     }
     let (links, mounts) = (LinksAfter::read(git, commit, moving)?, host_mounts(tree)?);
+    // Find the service of each compose project in the records, the services' state files.
     let mut owners = BTreeMap::new();
     for name in tree.config.here().map(|service| service.name.as_str()) {
         let projects = tree.state.record(name).unwrap_or_default().projects;
         owners.extend(projects.into_keys().map(|project| (project, name)));
     }
+    // No service owns git's folder or renew's state, even if they lie inside the working tree.
     let closed = [git.git_dir(), tree.state.root()];
     for service in tree.config.here() {
         let Some(mut contained) = Contained::for_service(service, top, closed, tree.clients) else {
@@ -68,12 +72,15 @@ pub fn refuse_redirected_mounts(
             if owners.get(&mount.project).is_some_and(|owner| *owner != name) {
                 continue;
             }
+            // Note the folders that this service's containers can write, since they could put a
+            // link anywhere below these.
             let of_service = mounts.iter().filter(|other| {
                 other.project == mount.project || owners.get(&other.project) == Some(&name)
             });
             let writable = of_service.filter(|other| other.writable);
             contained.written = writable.map(|other| real(&other.source)).collect();
             let Some(path) = links.redirected(&mount.source, &contained) else { continue };
+            // Judge the new destination as if a compose file asked to mount it.
             let mut asked = BTreeSet::new();
             contained.check_path(&path.to_string_lossy(), &mut asked);
             asked.retain(|ask| !contained.allows(ask));
@@ -86,6 +93,7 @@ pub fn refuse_redirected_mounts(
 }
 
 impl LinksAfter {
+    /// Reads the targets of all symbolic links in `commit`, and notes the paths that are `moving`.
     fn read(git: &Git<'_>, commit: &Commit, moving: &[&Move]) -> Result<LinksAfter, Problem> {
         let listing = git::objects::tree::list(git, &commit.tree)?;
         let mut links: Vec<_> = listing.entries().collect();
@@ -103,6 +111,8 @@ impl LinksAfter {
     /// component that a container can replace, or else the end, or `/` if the path may lead
     /// anywhere. Returns `None` if no link on the way changes.
     fn redirected(&self, source: &Path, contained: &Contained) -> Option<PathBuf> {
+        // Collect every path that is passed on the way from `source`, before and after the
+        // checkout.
         let (mut old_way, mut new_way) = (Vec::new(), Vec::new());
         follow_links(source, |entry| {
             old_way.push(entry.to_path_buf());
@@ -115,6 +125,7 @@ impl LinksAfter {
         let mut changed: BTreeSet<&PathBuf> = old_way.iter().chain(&new_way).collect();
         changed.retain(|entry| entry.read_link().ok() != self.target_of(entry));
         let replaceable = new_way.iter().find(|entry| contained.is_below_written(entry));
+        // `end` is `None` if the new links cannot be followed to an end, as in a loop.
         match (changed.len(), end) {
             (0, _) => None,
             (1, Some(end)) => Some(replaceable.cloned().unwrap_or(end)),
@@ -123,6 +134,7 @@ impl LinksAfter {
         }
     }
 
+    /// The target that the link at `entry` has after the checkout. `None` if it is no link then.
     fn target_of(&self, entry: &Path) -> Option<PathBuf> {
         match entry.ancestors().any(|above| self.replaced.contains(above)) {
             true => self.of_commit.get(entry).cloned(),
@@ -131,7 +143,7 @@ impl LinksAfter {
     }
 }
 
-/// Lists the binds of all compose containers, and the compose volumes that are a folder of the host.
+/// Lists the binds of all compose containers, and the compose volumes that are a host folder.
 fn host_mounts(tree: &Worktree<'_>) -> Result<Vec<HostMount>, Problem> {
     let engine = tree.clients.engine()?;
     let mut mounts = Vec::new();
@@ -152,6 +164,7 @@ fn host_mounts(tree: &Worktree<'_>) -> Result<Vec<HostMount>, Problem> {
     Ok(mounts)
 }
 
+/// Words the refusal. `asked` is the forbidden access that `mount` would give after the checkout.
 fn not_allowed(service: &str, mount: &HostMount, asked: &BTreeSet<Ask>) -> Problem {
     let ask = asked.iter().map(Ask::to_string).collect::<Vec<_>>().join(", ");
     let (user, source) = (&mount.user, mount.source.display());

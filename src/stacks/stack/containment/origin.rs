@@ -18,6 +18,7 @@ use crate::state::{Record, StateDir};
 /// The facts that show what a service has deployed and used so far.
 pub(super) struct Origin<'a> {
     pub service: &'a Service,
+    /// The service's state file, which describes what it has deployed.
     pub record: &'a Record,
     pub state: &'a StateDir,
     pub engine: &'a Engine,
@@ -31,6 +32,8 @@ impl Origin<'_> {
         let folder = stack.folder(self.top);
         let by_folder =
             normalised_project(&folder.file_name().unwrap_or_default().to_string_lossy());
+        // With `has_project_of_folder`, the project is named after a discovered folder, so whoever
+        // commits that folder chooses the name. `spec.project` is a name given in renew.json.
         !self.service.has_project_of_folder
             && (stack.spec.project.is_some() || by_folder == stack.project())
     }
@@ -49,6 +52,8 @@ impl Origin<'_> {
             && !self.has_deployed(stack)
             && others.any(|other| {
                 let record = self.state.record(other.name.as_str()).unwrap_or_default();
+                // The project is the other service's if that has deployed it. If renew.json names
+                // the other's project, it is enough that the name is configured or recorded.
                 has_deployed(&record, stack.project())
                     || !other.has_project_of_folder
                         && (other.compose_project_name.as_deref() == Some(stack.project())
@@ -63,6 +68,8 @@ impl Origin<'_> {
         if self.record.own_volumes.contains(volume) || volumes_of(self.record).contains(volume) {
             return Ok(true);
         }
+        // Containers from before renew count only if the project is named after the service's
+        // folder, and only those of compose services that the stack declares.
         let containers = self.engine.containers(stack.project())?;
         let own = containers.iter().filter(|it| {
             self.service.has_project_of_folder
@@ -72,14 +79,17 @@ impl Origin<'_> {
     }
 }
 
+/// Returns true if a record has a deployment of the project: one that is complete, one that has
+/// begun (`attempts`), or one that has failed (`quarantine`).
 fn has_deployed(record: &Record, project: &str) -> bool {
     record.services().any(|(key, _)| key.project == project)
         || record.attempts.contains_key(project)
         || record.quarantine.contains_key(project)
 }
 
-/// The volumes in the recorded definitions. A definition does not count if the containers were made
-/// from another, unknown one, since they may lack its volumes.
+/// The names of the volumes in the deployed definitions, and in those that a begun change is
+/// deploying. If renew took over containers that were made from some unknown definition, the
+/// recorded one does not count, since the containers may lack its volumes.
 pub(super) fn volumes_of(record: &Record) -> BTreeSet<String> {
     let begun = record.attempts.values().flat_map(|all| all.values()).map(|attempt| &attempt.goal);
     let all = record.services().map(|(_, past)| past).filter(|past| past.is_known()).chain(begun);

@@ -13,8 +13,9 @@ use crate::stacks::model::Model;
 use crate::stacks::stack::builds;
 use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
 
-/// Lists [`Contained::asked`] for each compose service in the working tree. Does not query the
-/// engine, so the owners of existing volumes are unknown. Empty if the service is not contained.
+/// Lists what each compose service in the working tree requests beyond the service's own resources,
+/// whether that is allowed or not. Does not query the engine, so the owners of existing volumes are
+/// unknown. Empty if the service is not contained.
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
@@ -25,17 +26,21 @@ pub fn asked_for(
 ) -> Result<BTreeMap<String, BTreeSet<Ask>>, Problem> {
     let top = tree_top(&config.repo.dir);
     let git = top.join(".git");
+    // The service owns the working tree, except for renew's state and git's folder.
     let closed = [config.state_dir.as_path(), &git];
     let Some(mut contained) = Contained::for_service(service, &top, closed, clients) else {
         return Ok(BTreeMap::new());
     };
     let stacks = in_working_tree(clients, config, service)?;
+    // First note what all the stacks create, since using those resources is no request.
     stacks.iter().for_each(|stack| contained.learn(Model::new(&stack.model)));
     let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
     for TreeStack { model, reached, .. } in &stacks {
         let model = Model::new(model);
         for (name, declared) in model.services() {
+            // `reached` has the paths outside git to which the stack's files and links lead.
             let mut all = contained.asked(model, Some(reached), name);
+            // Having renew build an image is a request too.
             all.extend(builds::asked(service, name, declared));
             asked.entry(name.clone()).or_default().extend(all);
         }

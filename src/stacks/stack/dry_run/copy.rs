@@ -22,9 +22,10 @@ use crate::sys::disk::trust::temp_dir;
 /// The copy. It is removed on drop.
 pub(crate) struct CloneCopy<'a> {
     git: &'a Git<'a>,
-    /// Stands for the root of the file system, so that a relative path may leave the clone.
+    /// The temporary folder, which plays the part of `/`. A clone at `/srv/shop` is copied to
+    /// `srv/shop` in it, so that a path such as `../.env` still ends inside this folder.
     space: TempDir,
-    /// Stands for the top of the clone.
+    /// The copy of the clone's top folder.
     pub root: PathBuf,
     /// The paths in the copy, relative to `root`. A submodule that is not checked out is one path.
     pub files: BTreeSet<PathBuf>,
@@ -35,7 +36,8 @@ impl<'a> CloneCopy<'a> {
     pub fn of(git: &'a Git<'a>) -> Result<Self, Problem> {
         let space = TempDir::create_in(&real(&temp_dir())).map_err(unwritable)?;
         let mut root = below(space.path(), git.top());
-        // Compose names a project after this folder, which has another name on the host.
+        // Compose names a project after this folder. If the folder's name gives no valid project
+        // name, use another: on the host the folder has a different name anyway.
         if normalised_project(&root.file_name().unwrap_or_default().to_string_lossy()).is_empty() {
             root.set_file_name("clone");
         }
@@ -47,12 +49,15 @@ impl<'a> CloneCopy<'a> {
         Ok(copy)
     }
 
+    /// Copies one file or symbolic link, given relative to the top of the clone.
     fn add(&self, file: &Path) -> io::Result<()> {
         let (original, place) = (self.git.top().join(file), self.root.join(file));
+        // Git lists a submodule that is not checked out as a folder. It has nothing to copy.
         if original.is_dir() && !original.is_symlink() {
             return Ok(());
         }
         self.make_room(&place)?;
+        // A link stays a link. An absolute target is redirected into the temporary folder.
         if let Ok(target) = original.read_link() {
             let target = if target.has_root() { below(self.space(), &target) } else { target };
             return Files::OWN.link(&target, &place);
@@ -76,6 +81,8 @@ impl<'a> CloneCopy<'a> {
         let _ = self.make_room(path).and_then(|()| Files::OWN.remove(path));
     }
 
+    /// Creates the folder in which `path` lies. Fails if that folder, with links resolved, is
+    /// outside the temporary folder, so that no real file is ever changed.
     fn make_room(&self, path: &Path) -> io::Result<()> {
         let folder = real(&path.with_file_name(""));
         if !folder.starts_with(self.space()) || folder.iter().any(|name| name == "..") {
@@ -89,9 +96,11 @@ impl<'a> CloneCopy<'a> {
         self.space.path()
     }
 
-    /// Returns true for a missing file that a host may have: outside the clone, ignored, or in a submodule.
+    /// Returns true if a file that the copy lacks may still exist on a host: it is outside the
+    /// clone, git ignores it, or it is in a submodule that is not checked out.
     pub(super) fn may_be_on_host(&self, path: &Path) -> bool {
         let Ok(file) = path.strip_prefix(&self.root) else { return true };
+        // A folder that git lists and the copy lacks is such a submodule.
         let is_absent = |it: &Path| self.files.contains(it) && !self.root.join(it).exists();
         file.ancestors().skip(1).any(is_absent) || tracked::is_ignored(self.git, file)
     }
@@ -108,16 +117,20 @@ impl<'a> CloneCopy<'a> {
 fn without_ciphertext(file: &Path, content: Vec<u8>) -> Vec<u8> {
     let text = String::from_utf8_lossy(&content);
     let format = sops_format(&text);
+    // Nothing is usable in a file that sops has stored as YAML or JSON, or that a tool such as age
+    // has encrypted as a whole (`is_opaque`).
     if format == Some(SopsFormat::Document) || is_opaque(&text) && !is_yaml(file) {
         return Vec::new();
     }
     if is_yaml(file) || ciphertexts(&text).next().is_none() {
         return content;
     }
+    // Blank the lines with encrypted values, so that the others keep their line numbers.
     let lines = text.lines().map(|it| if ciphertexts(it).next().is_some() { "" } else { it });
     Vec::from_iter(lines).join("\n").into_bytes()
 }
 
+/// Puts an absolute path below a folder: `/srv/shop` becomes `FOLDER/srv/shop`.
 fn below(folder: &Path, absolute: &Path) -> PathBuf {
     folder.join(absolute.strip_prefix("/").unwrap_or(absolute))
 }

@@ -29,7 +29,10 @@ const TRIES_MAX: usize = 300;
 /// One stack, and what has been made up for it.
 pub(super) struct Reading<'a> {
     copy: &'a CloneCopy<'a>,
+    /// Finds the files that compose may open. Its `scope` has the arguments for compose: the
+    /// compose files, env files, profiles and project directory.
     pub scan: FileScan<'a>,
+    /// The texts of those files, as of the latest try.
     pub sources: Sources,
     pub stand_ins: StandIns,
     /// The files that are missing, and count as empty.
@@ -38,16 +41,19 @@ pub(super) struct Reading<'a> {
 
 /// The error with which compose has rejected a stack.
 pub(super) struct Rejection {
+    /// The kind of error, such as broken YAML or an unknown key.
     pub fault: Fault,
+    /// The message for the user, with its file and line.
     pub finding: Box<Diagnostic>,
     /// The reason why a real host may not meet this error, if there is one.
     pub doubt: Option<String>,
 }
 
 impl<'a> Reading<'a> {
+    /// Prepares to read the stack that `scope` selects. Does not run compose yet.
     pub fn new(compose: &'a Compose<'a>, copy: &'a CloneCopy<'a>, mut scope: Scope) -> Self {
-        // The stand-ins are listed twice: first so that other env files can use them, and last so
-        // that they replace a blank value.
+        // The env file with the stand-ins is listed twice: first so that other env files can use
+        // them, and last so that they replace a blank value.
         let stand_ins = vec![stand_in_file(copy)];
         scope.env_files = [stand_ins.clone(), scope.effective_env_files(), stand_ins].concat();
         let (root, temp) = (copy.root.clone(), copy.space());
@@ -73,11 +79,15 @@ impl<'a> Reading<'a> {
         })
     }
 
+    /// Runs compose again and again, and makes up one more thing after each failure. The inner
+    /// result is compose's answer. The outer error means that the check itself could not go on.
     fn search(&mut self) -> Result<Result<Value, Rejection>, Problem> {
         let (mut error, mut doubt) = (String::new(), None);
         for _ in 0..TRIES_MAX {
             self.prepare()?;
             let (model, output) = self.scan.compose.attempt(&self.scan.scope, DEADLINE)?;
+            // Compose has met unset variables, which have stand-ins now. If it accepted the stack
+            // even without them, a later error may be only the fault of a stand-in.
             if self.stand_ins.add_missing(&output, &self.sources) {
                 doubt = doubt.or(model.map(|_| "it passes with blank variables".to_owned()));
                 continue;
@@ -89,10 +99,13 @@ impl<'a> Reading<'a> {
             if self.make_up_file(&error)? {
                 continue;
             }
+            // No variable can cause broken YAML or an unknown key, so every host would fail too.
             if !Fault::of(&error).may_lie_in_value() {
                 doubt = None;
                 break;
             }
+            // Another file is missing, such as an included compose file. If a host may have it, put
+            // an empty compose file in its place.
             if let Some(path) = foreign::missing_file(&error)
                 && self.copy.may_be_on_host(path.as_ref())
             {
@@ -102,6 +115,7 @@ impl<'a> Reading<'a> {
                     continue;
                 }
             }
+            // Find the stand-ins that may have caused the error, and try other values for them.
             let suspects = self.stand_ins.suspects(&self.copy.shown(&error), &self.sources);
             if suspects.is_empty() {
                 break;
@@ -114,13 +128,15 @@ impl<'a> Reading<'a> {
         Ok(Err(Rejection { fault: Fault::of(&error), finding: self.explain(&error).into(), doubt }))
     }
 
-    /// Writes the stand-ins, and reads the files to which they lead compose.
+    /// Prepares one try: writes the env file with the stand-ins, and reads the stack's files anew,
+    /// since a new stand-in may change the path of an included file.
     fn prepare(&mut self) -> Result<(), Problem> {
-        let (own, scope) = (stand_in_file(self.copy), &self.scan.scope);
-        self.copy.write(&own, &self.stand_ins.env_text()).map_err(unwritable)?;
+        let (stand_in_path, scope) = (stand_in_file(self.copy), &self.scan.scope);
+        self.copy.write(&stand_in_path, &self.stand_ins.env_text()).map_err(unwritable)?;
         let mut files = self.scan.checked_files(Authors::Trusted)?;
-        files.extend(scope.env_files.iter().filter(|it| **it != own).cloned());
+        files.extend(scope.env_files.iter().filter(|it| **it != stand_in_path).cloned());
         self.sources = Sources::read(&scope.files, files.into_iter());
+        // Refuse a file of the clone that is larger than a run would accept.
         for (file, _) in &self.sources.texts {
             if let (Ok(inside), Ok(meta)) =
                 (normal(file).strip_prefix(&self.copy.root), file.metadata())
@@ -148,6 +164,8 @@ impl<'a> Reading<'a> {
         for (file, text) in &self.sources.texts {
             let mut rows = Vec::from_iter(lines(text).map(str::to_owned));
             for (_, named) in self.sources.scalars().filter(|(it, _)| it == file) {
+                // Redirect each `env_file` whose path is or may become absolute, unless an earlier
+                // try has redirected it already.
                 if named.keys.iter().any(|key| key == "env_file")
                     && named.value.starts_with(['/', '$', '~'])
                     && !Path::new(&named.value).starts_with(self.copy.space())
@@ -171,7 +189,9 @@ impl<'a> Reading<'a> {
         })
     }
 
+    /// Turns an error of compose into a finding with a file, a line and a hint.
     fn explain(&self, error: &str) -> Diagnostic {
+        // The stack names a file by its URL. `rejection` has the message for that.
         if foreign::is_remote_refused(error) {
             return Diagnostic::of_problem(self.main(), &rejection(&self.scan.scope, error));
         }
@@ -179,18 +199,21 @@ impl<'a> Reading<'a> {
             foreign::in_plain_words(&Vec::from_iter(error.split_whitespace()).join(" "));
         let mut file = self.sources.blamed(error);
         let mut line = foreign::line_number(error);
+        // For broken YAML, blame the file that the error names, or else the first that compose
+        // cannot parse by itself. For other errors, look for the key or value that they mention.
         if Fault::of(error) == Fault::Syntax {
             let mut files = self.sources.documents.iter().map(|(it, _)| it.as_path());
             let is_broken = |it: &&Path| !self.scan.document(it).is_ok_and(|it| it.is_object());
             let broken = file.or_else(|| files.find(is_broken)).unwrap_or(self.main());
-            let (number, what) = self.locate_yaml_error(broken, line.unwrap_or(1));
-            message.insert_str(0, what);
+            let (number, prefix) = self.locate_yaml_error(broken, line.unwrap_or(1));
+            message.insert_str(0, prefix);
             file = Some(broken);
             line = Some(number);
         } else if let Some((meant, scalar)) = self.sources.meant(error) {
             file = Some(meant);
             line = Some(scalar.line);
         }
+        // A key that this compose does not know may be valid for the version on the hosts.
         let hint = match foreign::is_beyond_schema(error) {
             true => "fix the file, or check with the version of compose that your hosts have",
             false => "fix the file; no host would deploy it",
@@ -215,6 +238,7 @@ impl<'a> Reading<'a> {
     }
 }
 
+/// The path of the env file that sets the stand-ins. It lies outside the copied clone.
 fn stand_in_file(copy: &CloneCopy<'_>) -> PathBuf {
     copy.space().join("stand-ins.env")
 }

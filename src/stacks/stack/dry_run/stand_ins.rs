@@ -25,16 +25,19 @@ const WORDS: &[(&str, &str)] = &[
     ("oom_score_adj", "1"), ("extra_hosts", "host:127.0.0.1"),
 ];
 
-/// The lists whose items compose takes as they are, or quotes if it rejects them.
+/// The keys of lists whose items compose either accepts or repeats in its error. So an error that
+/// names only such a key is no reason to suspect a stand-in in the list.
 const LISTS: &[&str] = &["ports", "volumes", "environment", "labels", "command"];
 
 /// The stand-ins of one stack, by the name of their variable.
 #[derive(Default)]
 pub(super) struct StandIns(BTreeMap<String, StandIn>);
 
+/// The value that is made up for one variable.
 struct StandIn {
     value: String,
-    /// The values to try next, the last one first. `None` if the key has decided the value.
+    /// The values to try if compose rejects this one, taken from the end. `None` if the place of
+    /// the variable demands this very value, such as `tcp` for a `protocol`.
     others: Option<Vec<String>>,
 }
 
@@ -49,16 +52,21 @@ impl StandIns {
         // time, and a name in an error about an env file may be part of a password.
         for (_, text) in &sources.texts {
             names.extend(references(text).filter(|name| {
+                // Take a variable that this text requires and that no env file sets.
                 [":?", "?"].iter().any(|mark| text.contains(&format!("${{{name}{mark}")))
                     && sources.texts.iter().all(|(_, env)| value_of(env, name).is_none())
             }));
         }
+        // Keep only the new names. Compose sets `COMPOSE_PROJECT_NAME` itself.
         names.retain(|it| !["", "COMPOSE_PROJECT_NAME"].contains(it) && !self.0.contains_key(*it));
+        // A variable's position in `all` goes into its value, which keeps the values apart. So the
+        // variables that have a stand-in already come first, and are skipped in the loop.
         let known = Vec::from_iter(self.0.keys().cloned());
         let all = Vec::from_iter(known.iter().map(String::as_str).chain(names.iter().copied()));
-        let likely = guesses(&all, &sources.texts).into_iter().next().unwrap_or_default();
+        // Guess from the places of each variable whether it is a path, a number or an address.
+        let guessed = guesses(&all, &sources.texts).into_iter().next().unwrap_or_default();
         for (index, name) in all.iter().enumerate().skip(known.len()) {
-            let guess = likely.iter().find(|(it, _)| it == name).map(|(_, it)| it.clone());
+            let guess = guessed.iter().find(|(it, _)| it == name).map(|(_, it)| it.clone());
             let stand_in = match uses(name, sources).find_map(|it| word_for(name, it, sources)) {
                 Some(word) => StandIn { value: word.to_owned(), others: None },
                 None => StandIn::of_any_form(index, guess),
@@ -68,7 +76,9 @@ impl StandIns {
         !names.is_empty()
     }
 
-    /// The variables whose stand-in an error quotes, or else whose key it names.
+    /// Lists the variables whose stand-in may have caused an error of compose: those whose value
+    /// occurs in it. If there are none, lists those that are used under keys which the error names,
+    /// such as `web` and `stop_grace_period`.
     pub fn suspects(&self, error: &str, sources: &Sources) -> Vec<String> {
         let mut names = Vec::from_iter(self.quoted_in(error).cloned());
         if names.is_empty() {
@@ -84,6 +94,7 @@ impl StandIns {
     pub fn replace(&mut self, suspects: &[String], error: &str) -> bool {
         let mut has_changed = false;
         for (_, stand_in) in self.0.iter_mut().filter(|(name, _)| suspects.contains(name)) {
+            // If compose asks for a boolean, only `true` or `false` can help.
             if stand_in.others.is_some() && wants_switch(error, &stand_in.value) {
                 *stand_in = StandIn { value: "true".to_owned(), others: None };
                 has_changed = true;
@@ -100,6 +111,8 @@ impl StandIns {
         self.quoted_in(text).next().is_some()
     }
 
+    /// Lists the variables whose stand-in occurs in a text. Fixed words such as `tcp` do not count,
+    /// since a real value may have them too.
     fn quoted_in(&self, text: &str) -> impl Iterator<Item = &String> {
         let made_up = self.0.iter().filter(|(_, it)| it.others.is_some());
         made_up
@@ -130,6 +143,7 @@ impl StandIn {
     }
 }
 
+/// Lists the values of the compose files that use the variable `name`.
 fn uses<'s>(name: &str, sources: &'s Sources) -> impl Iterator<Item = &'s Scalar> {
     let scalars = sources.scalars().map(|(_, it)| it);
     scalars.filter(move |it| references(&it.value).any(|used| used == name))
@@ -138,10 +152,13 @@ fn uses<'s>(name: &str, sources: &'s Sources) -> impl Iterator<Item = &'s Scalar
 /// The value that a variable needs in this place, if an arbitrary value will not do there.
 fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s str> {
     let key = place.keys.last()?;
+    // For `NET` in `network_mode: service:${NET}`, the text before the name is `service:${`.
     let before = &place.value[..place.value.find(name)?];
     let is_alone = references(&place.value).count() == 1;
     match (key.as_str(), before.trim_end_matches(['$', '{'])) {
+        // The protocol of a port, as in `53:53/${PROTOCOL}`.
         ("ports", port) if port.ends_with('/') => Some("tcp"),
+        // The name of a compose service.
         ("depends_on", "") | ("network_mode", "service:") => {
             sources.documents.iter().find_map(|(_, yaml)| {
                 // Pick a compose service that depends on no other, so that no cycle arises.
@@ -151,6 +168,7 @@ fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s 
                 })
             })
         }
+        // The variable is the whole value of a key, which may be one of `WORDS`.
         (key, "") if is_alone && (place.value.ends_with('}') || place.value.ends_with(name)) => {
             WORDS.iter().find(|(it, _)| *it == key).map(|(_, word)| *word)
         }
