@@ -38,7 +38,8 @@ impl Verifying {
         Verifying::Soak(Box::new(Soak::new(scope, plan, record, applied)))
     }
 
-    /// Completes the verdicts.
+    /// Takes the three checks in turn, and updates the verdicts in `applied`. A check that has to
+    /// wait returns through `?`, and the next call continues it.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -66,8 +67,10 @@ impl Verifying {
     }
 }
 
-/// While `web` is rolled back, a `db` that has kept its new version may fail too. A rollback undoes no
-/// further change, so the next run judges `db`.
+/// In a rollback, makes the bad verdict `Undecided` for each compose service that is no part of it.
+///
+/// While `web` is rolled back, a `db` that has kept its new version may fail too. A rollback undoes
+/// no further change, so the next run judges `db`.
 fn leave_to_next_run(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     for (key, problem) in applied.failed() {
         if scope.is_rollback() && applied.action(&key).is_none() && !plan.target.restores(&key) {

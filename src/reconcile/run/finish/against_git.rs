@@ -70,7 +70,9 @@ pub fn note(
     if matches!(unresolved, Some(Cause::EnvCommand | Cause::EnvFileChanging)) {
         return;
     }
+    // A run that only heals during a build leaves the comparison to the run that builds.
     if let Some(slot) = scope.compared.filter(|_| !scope.is_beside_build()) {
+        // The cached list of files that containers have written may be out of date by now.
         scope.cx.worktree.diff().forget_if_replaced();
         let ending =
             Ending { scope, plan, applied, decision, record, troubled: applied.troubled() };
@@ -84,6 +86,7 @@ impl Ending<'_> {
     fn compare(&self) -> Compared {
         let Plan { target, observation, vetoes, .. } = self.plan;
         let mut actions = self.plan.actions.clone();
+        // These compose services need an image that a person has to build.
         let unbuilt = mark_unbuilt(&mut actions, &target.desired, &observation.observed);
         let (mut positions, mut orphans) = (BTreeMap::new(), BTreeSet::new());
         for action in &actions {
@@ -95,6 +98,7 @@ impl Ending<'_> {
             let is_declared = target.desired.service(&key).is_some();
             let needs_build = action.reason == Reason::NeedsBuild || unbuilt.contains_key(&key);
             match self.position(action) {
+                // Git has dropped the compose service and nothing is left to do: no entry.
                 Position::Matches if !is_declared => {}
                 Position::Matches if needs_build => {
                     positions.insert(key, Position::waits(WaitsFor::Build));
@@ -106,6 +110,8 @@ impl Ending<'_> {
         // the whole service. Otherwise a failed run would look like a match with git.
         let explains = |action: &Action| self.explains_error(action, positions.get(&action.key()));
         let unexplained = vetoes.error().filter(|_| !actions.iter().any(explains));
+        // A compose service may be stopped without that being a fault if it has no replicas, or if
+        // its `heal` setting respects a stop.
         let may_rest = |key: &&ServiceKey| {
             target
                 .desired
@@ -120,6 +126,7 @@ impl Ending<'_> {
         let containers = observation.containers.iter();
         Compared {
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
+            // The running containers that renew has not verified, as after compose by hand.
             strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
@@ -129,6 +136,8 @@ impl Ending<'_> {
             release: self.record.release,
             declarations: declarations(self.record),
             accepted: self.record.accepted.clone(),
+            // The position of the whole service. `fallen_back` is the reason why the commit does
+            // not resolve.
             of_all: target.stacks.fallen_back.as_ref().or(unexplained).map(Position::failed),
             positions: positions.into_iter().collect(),
             orphans,
@@ -154,6 +163,7 @@ impl Ending<'_> {
     fn explains_error(&self, action: &Action, position: Option<&Position>) -> bool {
         let has_failed = || matches!(self.hindrance(action), Some(Position::Failed(..)));
         match position {
+            // These two positions do not show whether there is a failure, so look for one.
             _ if self.is_observed(action) => has_failed(),
             Some(Position::LacksUpdate(_)) => has_failed(),
             None | Some(Position::Matches) => false,
@@ -172,12 +182,14 @@ impl Ending<'_> {
             || action.reason == Reason::Observed
     }
 
-    /// Returns true if git has a change that `recreate_on` leaves to a person.
+    /// Returns true if git has a change that renew does not make because `recreate_on` excludes its
+    /// kind (image or configuration), so that a person has to recreate the containers.
     fn is_left_to_person(&self, key: &ServiceKey) -> bool {
         let Plan { target, observation, .. } = self.plan;
         let Some(declared) = target.desired.service(key) else { return false };
         let image = observation.observed.images.get(&declared.image);
-        // A tag that has merely moved leaves the definition as it is.
+        // Does a container have another image because git names another reference? A tag that has
+        // merely moved does not count, since it leaves the definition as declared.
         let has_other_reference = observation.facts_of(key).any(|it| {
             it.definition != Definition::Declared
                 && image.is_none_or(|image| !image.is(&it.image_id))
@@ -195,6 +207,7 @@ impl Ending<'_> {
         let Plan { target, observation, .. } = self.plan;
         action.starts_again() && {
             let memory = target.stacks.memory(&observation.record);
+            // Ask the planner whether a refusal or a setting keeps a change of it back.
             withholds(std::slice::from_ref(action), &target.desired, &memory, &observation.observed)
         }
     }
@@ -225,6 +238,7 @@ impl Ending<'_> {
 
     fn position(&self, action: &Action) -> Position {
         let key = action.key();
+        // With `mode: "observe"`, a difference from git stays until somebody changes the mode.
         if self.is_observed(action) {
             let differs = action.reason == Reason::Observed && self.differs(action);
             return if differs { Position::waits(WaitsFor::Mode) } else { Position::Matches };
@@ -253,7 +267,9 @@ impl Ending<'_> {
         }
         let has_update = self.decision.pending.contains(&key)
             || self.decision.failures().any(|(failed, _)| *failed == key);
+        // It needs a start, which this run has not tried.
         let is_down = action.step == Step::Start && self.applied.action(&key).is_none();
+        // The culprit is the failed compose service with which this one was rolled back, if any.
         let entry = self.record.last_quarantine(&key).filter(|entry| entry.holds());
         let culprit = entry.and_then(|entry| Some(entry.with.as_ref()?.service.as_str()));
         match position {
@@ -285,17 +301,22 @@ impl Ending<'_> {
     /// behind the same tag does not count, unless renew builds it from sources in the commit.
     fn differs(&self, action: &Action) -> bool {
         let (key, Plan { target, observation, .. }) = (action.key(), self.plan);
+        // If git or the release lacks the compose service, it is being added or removed.
         let Some((declared, past)) = target.desired.service(&key).zip(self.record.service(&key))
         else {
             return true;
         };
+        // The secret env file has other content than the containers were made with. Below, that
+        // does not count for a one-shot that has `completed`.
         let is_rotated =
             declared.env.is_some() && past.env_sha256.is_some() && declared.env != past.env_sha256;
         let build =
             observation.observed.images.get(&declared.image).and_then(|it| it.build.as_ref());
+        // renew builds the image, and its sources have changed, not only its base images.
         let is_rebuilt = declared.policy.builder == Builder::Renew
             && has_new_image(self.plan, &key)
             && !build.is_some_and(|build| build.only_bases_changed);
+        // `unproven` compose services have new containers that are not verified yet.
         let has_taken_effect = observation.unproven.contains(&key);
         // An attempt is a change that has begun and is not known to be good. It counts if it brings
         // other mounted files, or if its containers exist and have another declaration.
@@ -330,6 +351,8 @@ impl Ending<'_> {
     fn obstacle_to(&self, action: &Action) -> Option<Position> {
         let key = action.key();
         let failure = self.decision.failures().find(|(failed, _)| **failed == key);
+        // `on_release` and `pending` list the compose services that lack all or a part of git's
+        // version. For any other, only an earlier failure counts as an obstacle.
         let is_left =
             self.decision.on_release.contains(&key) || self.decision.pending.contains(&key);
         let why = if is_left { self.decision.of(&key).why() } else { failure.map(|(_, why)| why) }?;
@@ -338,6 +361,7 @@ impl Ending<'_> {
         Some(match why {
             Why::Quarantine(_) => Position::Failed(message(), Prospect::Final),
             Why::Retry(_) => Position::Failed(message(), Prospect::Retried),
+            // A wait such as a window has a word of its own. Otherwise the vetoes know the reason.
             _ => WaitsFor::of(why).map_or_else(|| self.by_veto(action), Position::waits),
         })
     }
@@ -350,8 +374,12 @@ impl Ending<'_> {
         let own = vetoes.about(action).or(self.applied.blocked.get(&key));
         let is_from = |source, problem| vetoes.of(source) == Some(problem);
         let what = match own.or(vetoes.error()) {
+            // Another tool, such as a backup, has stopped the containers for a while.
             _ if observation.observed.suspended_by(&key).is_some() => WaitsFor::Tool,
+            // The change waits until somebody starts a container that was stopped or frozen.
             _ if action.gist == Gist::AwaitsStart => WaitsFor::Start,
+            // Either the quorum gate refuses, as too few peers are healthy, or the change needs
+            // `renew accept`.
             _ if action.reason == Reason::Refused => match self.plan.gate(self.scope).decision() {
                 Gate::Refused => WaitsFor::Peers,
                 Gate::Unasked | Gate::Open | Gate::Bypassed => WaitsFor::Accept,
@@ -362,7 +390,9 @@ impl Ending<'_> {
             None => WaitsFor::NextRun,
             Some(_) if vetoes.services_of(Source::Writer).contains_key(&key) => WaitsFor::Writer,
             Some(it) if it.cause == Cause::NotReached => WaitsFor::OtherChange,
+            // This host has not got a slot of the lease, by which hosts take turns.
             Some(it) if is_from(Source::Turn, it) || is_from(Source::Lease, it) => WaitsFor::Peers,
+            // `pre_script` has objected.
             Some(it) if it.trouble == Trouble::Refused && is_from(Source::Script, it) => {
                 WaitsFor::Tool
             }
@@ -382,6 +412,7 @@ impl Ending<'_> {
         let what = match self.applied.verdicts.get(&key) {
             _ if self.applied.open.contains(&key) => WaitsFor::Verification,
             Some(Verdict::Starting | Verdict::Undecided(_)) => WaitsFor::Verification,
+            // An action without a verdict was not reached, because an earlier change was not good.
             None if is_tried => WaitsFor::OtherChange,
             None if self.is_still_starting(&key) => WaitsFor::Verification,
             Some(Verdict::Good | Verdict::Bad(_)) | None => return None,
@@ -389,7 +420,8 @@ impl Ending<'_> {
         Some(Position::waits(what))
     }
 
-    /// Returns true if an earlier run has left a change starting, and its health check still has no result.
+    /// Returns true if the last change of the compose service was still starting when its run ended
+    /// (the probation is `unverified`), and a health check of it still has no result.
     fn is_still_starting(&self, key: &ServiceKey) -> bool {
         let mut containers = self.plan.observation.containers_of(key);
         let probation = self.record.probation.as_ref().filter(|probation| probation.unverified);

@@ -11,9 +11,11 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 
-/// Gives a run to each service that shares a namespace or the volumes of a container which this run has
-/// replaced or started. That run sees the damage in its own containers, and repairs it.
+/// Gives a run to each service that shares a namespace or the volumes of a container which this run
+/// has replaced or started. That run sees the damage in its own containers, and repairs it.
 pub fn queue_repairs(scope: RunScope<'_>, plan: &Plan, applied: &Applied) {
+    // Collect the compose services whose containers the run has restarted, acted on other than by a
+    // signal, or stopped for a snapshot.
     let mut started = applied.restarted.clone();
     started.extend(applied.tried.iter().filter(|it| it.step != Step::Signal).map(Action::key));
     started.extend(applied.stopped.iter().map(Container::key));

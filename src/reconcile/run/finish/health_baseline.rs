@@ -41,6 +41,7 @@ pub fn find_failing(
     let mut unrecorded = None;
     for container in &observation.containers {
         let key = container.key();
+        // Skip what has its verdict already, and orphans.
         if applied.verdicts.contains_key(&key) || target.effective().service(&key).is_none() {
             continue;
         }
@@ -55,6 +56,7 @@ pub fn find_failing(
         } else if record.service(&key).is_none() {
             unrecorded.get_or_insert(crashing(container));
         } else if target.dependencies_of(&key).iter().any(is_young) {
+            // A dependency has been up for less than two minutes, and may not be ready yet.
             applied.verdicts.insert(key, Verdict::Starting);
         } else {
             applied.verdicts.insert(key, Verdict::Bad(crashing(container)));
@@ -82,10 +84,13 @@ fn kept_failure(
     update_exits(scope, container, baseline)?;
     let length = TimeDelta::from_std(scope.service.verify.probation).unwrap_or(TimeDelta::MAX);
     let since = scope.now().checked_sub_signed(length).unwrap_or_default();
+    // It still fails if it has restarted `RESTARTS_MAX` times since its soak (the watch right after
+    // its start), and has crashed within the length of a probation.
     let log = baseline.exits.get(id).filter(|log| log.restarts >= log.before_soak + RESTARTS_MAX);
     if log.is_some_and(|log| log.failures_after(since) > 0) {
         return Ok(Some((crashing(container), why)));
     }
+    // Or if it is unhealthy, provided that its health check has ever passed.
     if StatusText::Unhealthy.is_in(&container.status)
         && baseline.checks.passed.contains(&container.key())
     {
@@ -125,6 +130,7 @@ pub fn note(
     let verified = Vec::from_iter(
         containers.iter().filter(|it| applied.verified.contains(&it.key())).cloned(),
     );
+    // Update the lists of health checks that have passed, and of those that never have.
     record.pending.baseline.checks = waived_checks::review(clients, record, &verified, |_| false)?;
     let declared = plan.target.desired.services().map(|(key, _)| key);
     let services = declared.chain(record.services().map(|(key, _)| key)).collect();
@@ -132,6 +138,7 @@ pub fn note(
     for container in &verified {
         update_exits(scope, container, baseline)?;
         if let Some(log) = baseline.exits.get_mut(&container.id.0) {
+            // The restarts so far belong to its start, and must not count against it later.
             (log.before_soak, log.until) = (log.restarts, scope.now());
         }
         let warning =
@@ -144,9 +151,12 @@ pub fn note(
             report.warn(warning);
         }
     }
+    // Remember the stalled containers, which never came up but were too busy to be rolled back, so
+    // that later runs do not roll them back either.
     for key in applied.stalled.keys() {
         baseline.stalled.extend(plan.observation.ids_of(key));
     }
+    // Forget the compose services and containers that are gone.
     let existing: BTreeSet<String> = containers.iter().map(|it| it.id.0.clone()).collect();
     baseline.retain(&services, &existing);
     Ok(())

@@ -42,6 +42,7 @@ pub fn announce(
     applied: &Applied,
     (old, new): (&Record, &Record),
 ) {
+    // A kept orphan is only news to somebody who has asked for orphans to be removed.
     if plan.target.desired.orphans != Orphans::Remove {
         return;
     }
@@ -55,6 +56,7 @@ pub fn announce(
     }
 }
 
+/// Words the notice about a kept orphan: which volumes it has, and how to remove it.
 fn describe(scope: RunScope<'_>, plan: &Plan, key: &ServiceKey) -> String {
     let observation = &plan.observation;
     let mounts = observation.containers_of(key).flat_map(|container| &container.mounts);
@@ -87,6 +89,8 @@ pub fn forget_former(
     (old, new): (&Record, &Record),
 ) -> Result<(), Problem> {
     let (Plan { target, observation, .. }, state) = (plan, &scope.cx.state);
+    // First the containers that renew once stopped as orphans and that run again, as after a
+    // revert.
     for container in
         observation.containers.iter().filter(|it| observation.stopped_orphans.is_up(it))
     {
@@ -102,6 +106,8 @@ pub fn forget_former(
             stopped_orphans::forget(state, &container.id.0)?;
         }
     }
+    // Then those that are gone. That takes requests to the engine, so skip it if the run has done
+    // nothing and the record's list of orphans (`left`) is the same.
     if applied.tried.is_empty() && old.left == new.left {
         return Ok(());
     }

@@ -28,22 +28,30 @@ pub fn record(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<Outcome, Problem> {
+    // Check the containers that the run has not touched. `unrecorded` is the crash loop of a
+    // compose service that the record does not have yet.
     let unrecorded = health_baseline::find_failing(scope, plan, record, applied)?;
     health_baseline::note(scope, plan, record, applied, report)?;
+    // Here and below, `LeftOut` means that the veto stops no action and only competes to be the
+    // error of the run. Adding `None` does nothing.
     plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
     evidence::collect_from_failed(scope, &plan.observation, applied);
+    // If a veto of higher rank is the error anyway, an explanation inside the root cause would
+    // never be seen. It then becomes a note, like the others.
     let root = root_cause(plan, applied).filter(|_| plan.vetoes.would_show(Source::Failure));
     let failure = explain_skipped_rollbacks(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
     let decision = pending::effective_versions(scope, plan, applied);
+    // List the changes that still wait, for the report.
     report.still_deferred.clone_from(&decision.deferred);
     for action in &plan.actions {
         if action.step == Step::Nothing && action.reason != Reason::Held {
-            // It shows its wait itself.
+            // The line of this action in the report names its wait already.
             report.still_deferred.remove(&action.key());
         }
     }
+    // A failed version that git still asks for is an error in every run, not only in the first.
     let quarantined = waits::problem(scope.name(), record, &decision);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
     let stored = release::store(scope, plan, record, (applied, &decision), report);
@@ -63,6 +71,7 @@ fn explain_skipped_rollbacks(
 ) -> Option<Problem> {
     let mut skipped_rollbacks = applied.skipped_rollbacks.clone();
     let root = root.map(|(key, mut problem)| {
+        // The reason is this run's, or else the one that an earlier run has stored with the change.
         let earlier = record.attempt(&key).and_then(|attempt| attempt.left_because.clone());
         if let Some(why) = skipped_rollbacks.remove(&key).or(earlier) {
             problem.message = format!("{}; not rolled back, because {why}", problem.message);
@@ -87,6 +96,9 @@ fn result(plan: &Plan, record: &Record, applied: &Applied, decision: &Decision) 
         return result_with_error(&plan.target, applied, error);
     }
     let is_observed = plan.actions.iter().any(|action| action.reason == Reason::Observed);
+    // The first word that fits wins. `open` changes are left for the next run to judge, `tried` has
+    // the actions of this run, and `awaiting_age` the compose services whose new image is still too
+    // young. A `hold` is an operator's order to stay on this release.
     if plan.vetoes.has(Source::Refusal) {
         Outcome::Refused
     } else if !applied.open.is_empty()
@@ -106,8 +118,11 @@ fn result(plan: &Plan, record: &Record, applied: &Applied, decision: &Decision) 
     }
 }
 
+/// Chooses the word for a run that has an `error`. A quarantine is `rolled_back` in the run that
+/// brings the old version back, and `quarantined` in later ones.
 fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Outcome {
-    // Starting a stopped container is healing, even while its target is quarantined.
+    // Did this run put a compose service back on its release? Merely starting a stopped container
+    // does not count, even while git's version is quarantined.
     let went_back = applied.tried.iter().any(|action| {
         let key = action.key();
         action.step != Step::Start && target.restores(&key) && applied.verdicts.contains_key(&key)
@@ -133,7 +148,8 @@ fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
     root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))
 }
 
-/// The problem of an action whose wave never came, because an earlier wave was not good.
+/// Returns the problem of an action that never got a verdict. Changes are made in waves, such as
+/// `db` before `web`, and a wave does not begin if an earlier one was not good.
 fn not_reached(applied: &Applied) -> Option<Problem> {
     let waiting = applied.tried.iter().find(|action| {
         matches!(action.step, Step::Recreate | Step::Start | Step::Signal)
@@ -146,9 +162,11 @@ fn not_reached(applied: &Applied) -> Option<Problem> {
     ))
 }
 
-/// The problem of a service that has got its data back after a failed first start, and so has no version
-/// that could run on it.
+/// The problem of a service that has got its data back after a failed first start, and so has no
+/// version that could run on it.
 fn nothing_to_start(scope: RunScope<'_>, record: &Record) -> Option<Problem> {
+    // An order is an operator's command to go back. It has to be under way (no longer `Open`), for
+    // a service without a release.
     record.order_stage().filter(|stage| **stage != OrderStage::Open && !record.is_release())?;
     let name = scope.name();
     Some(Problem::engine(

@@ -28,25 +28,37 @@ use crate::state::record::pending::{
 use crate::state::{Record, ServiceRecord};
 use crate::sys::sha256::sha256;
 
-/// Says which versions are in effect after the actions of a run.
+/// Decides, now that the actions are over, whether each compose service has git's version or still
+/// that of the release.
+///
+/// If the run has deployed `db` while `web` waits for approval, the `pending` set of the result has
+/// only `web`.
 pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Decision {
     let Plan { target, observation, .. } = plan;
-    let mut made = applied.tried.clone();
-    made.retain(|done| {
-        plan.actions.iter().any(|it| it.key() == done.key() && it.step == done.step)
+    // A planned action counts as carried out only if the run has tried that very step. Starting the
+    // old container again does not carry out a planned recreate.
+    let mut carried_out = applied.tried.clone();
+    carried_out.retain(|tried| {
+        plan.actions.iter().any(|it| it.key() == tried.key() && it.step == tried.step)
     });
-    let mut remaining = plan.remaining(&made);
-    // An action on a compose service that does not follow git has only healed its release. The
-    // change from git still waits, and planning again brings it back into view.
-    made.retain(|action| !target.follows_git(&action.key()));
-    if !made.is_empty() {
-        let next = target.actions(observation).into_iter();
-        remaining.extend(next.filter(|it| made.iter().any(|done| done.key() == it.key())));
+    let mut remaining = plan.remaining(&carried_out);
+    // A compose service that waits does not follow git, so an action on it has only repaired the
+    // old version. The change from git is still to be made, and planning again finds it.
+    carried_out.retain(|action| !target.follows_git(&action.key()));
+    if !carried_out.is_empty() {
+        let replanned = target.actions(observation).into_iter();
+        remaining
+            .extend(replanned.filter(|it| carried_out.iter().any(|tried| tried.key() == it.key())));
     }
+    // Collect the compose services that may lag behind: those with an action still to do, and those
+    // that have `kept` their image although its tag has moved. With `mode: "observe"` renew makes
+    // no changes, so none can be pending.
     let mut unsettled: Keys =
         remaining.iter().filter(|it| !it.is_idle()).map(Action::key).collect();
     unsettled.extend(observation.observed.images.values().flat_map(|it| it.kept.keys().cloned()));
     unsettled.retain(|key| !stack_files::is_observed(target, key));
+    // Of these, the outdated ones differ from the release in their declaration (`redeclared`),
+    // their image or a mounted file. One that is merely down is not outdated.
     let mut outdated =
         difference::redeclared(&target.stacks, &target.desired, &observation.record, &unsettled);
     for key in unsettled {
@@ -57,7 +69,9 @@ pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -
     plan.effective_versions(&remaining, &outdated)
 }
 
-/// Finds what is pending after a run that has left the `new` record.
+/// Builds the `pending` part of the `new` record: the changes that are left undone, the commit at
+/// which the compose files of each stack are in the working tree, and the `depends_on` of the
+/// release. Its other fields are copied from `new`.
 pub fn after_run(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -75,37 +89,48 @@ pub fn after_run(
         depends_on: dependencies(target, new, &redeclared),
         ..new.pending.clone()
     };
-    // A first deployment that has failed has no version to protect.
+    // Without a release, as after a failed first deployment, there is no old version that compose
+    // by hand could replace. So no change is listed, unless something waits.
     if !record.is_release() && !target.has_waits() {
         return Ok(pending);
     }
-    // A revert in git ends a pending change. But a closed window keeps the compose files in place
-    // that declare the reverted version, so the changes that the working tree had are checked
-    // again.
+    // Choose the compose services for which the working tree may declare something else than the
+    // release. These are the ones whose change in git is pending, and the ones for which the last
+    // run found such a declaration (`in_tree`), unless this run has created their containers. The
+    // latter matter after a revert: git has `web:1` again, but a closed window keeps the compose
+    // file with `web:2` in place.
     let were_in_tree = record.pending.changes.iter().filter(|change| change.in_tree.is_some());
-    let mut in_doubt: Keys = were_in_tree.map(|change| change.key.clone()).collect();
-    in_doubt.retain(|key| applied.action(key).is_none_or(|tried| !tried.makes()));
-    in_doubt.extend(redeclared.clone());
+    let mut to_check: Keys = were_in_tree.map(|change| change.key.clone()).collect();
+    to_check.retain(|key| applied.action(key).is_none_or(|tried| !tried.makes()));
+    to_check.extend(redeclared.clone());
     pending.files = files_ahead(scope, plan, applied, new);
+    // Find out for each stack which compose files the working tree has, and what they declare.
+    // Stacks that have left git, and that of renew itself, never keep older files (`may_stay`).
     let mut in_tree = Vec::new();
     for stack in target.stacks.list.iter().filter(|stack| stack_files::may_stay(stack)) {
         let name = stack_files::name_of(stack);
-        let is_in_doubt = stack_files::has_any_of(target, stack, &in_doubt);
-        let mut present = match plan.stack_files.stacks.get(&name) {
+        let needs_check = stack_files::has_any_of(target, stack, &to_check);
+        // Start from the files that the stack had before the target commit. The plan has them
+        // already if a wait concerns the stack.
+        let mut tree_files = match plan.stack_files.stacks.get(&name) {
             Some((older, _)) => older.clone(),
-            None if is_in_doubt => stack_files::older_files(scope, target, stack, record)?,
+            None if needs_check => stack_files::older_files(scope, target, stack, record)?,
             None => continue,
         };
-        if has_moved(stack, &present, &applied.unmoved) {
-            present = stack_files::at_target(scope, stack, new);
+        if has_moved(stack, &tree_files, &applied.unmoved) {
+            tree_files = stack_files::at_target(scope, stack, new);
         }
-        in_tree.extend(present.declares.iter().flatten().cloned());
-        pending.files.insert(name, present);
+        in_tree.extend(tree_files.declares.iter().flatten().cloned());
+        pending.files.insert(name, tree_files);
     }
-    in_tree.retain(|declared| in_doubt.contains(&declared.key) && !is_release(declared, record));
+    // Only a declaration that differs from the release could start a wrong version.
+    in_tree.retain(|declared| to_check.contains(&declared.key) && !is_release(declared, record));
 
     let now = scope.now();
+    // List each compose service that lacks a part of git's version, or that the working tree
+    // declares otherwise than the release.
     for key in &decision.pending | &in_tree.iter().map(|it| it.key.clone()).collect() {
+        // A change that is only a moved tag is in no commit, and so gets no `target`.
         let is_in_git = redeclared.contains(&key) || !changed_mounts(scope, plan, &key).is_empty();
         pending.changes.push(PendingChange {
             has_new_image: decision.pending.contains(&key) && has_new_image(plan, &key),
@@ -116,6 +141,7 @@ pub fn after_run(
             key,
         });
     }
+    // Remember the first few paths of the working tree that stay behind git for these changes.
     if !scope.service.is_observed() && (target.has_waits() || !pending.changes.is_empty()) {
         pending.unmoved.extend(applied.unmoved.0.iter().take(Pending::UNMOVED_MAX).cloned());
     }
@@ -138,6 +164,7 @@ fn dependencies(
             && let Some(declared) = of_project.get(&key.service)
             && !redeclared.contains(&key)
         {
+            // Of the old names, keep only those that git no longer declares in this project.
             names.retain(|name| !of_project.contains_key(name));
             names.extend(declared.keys().cloned());
         }
@@ -148,15 +175,20 @@ fn dependencies(
     all
 }
 
-/// Returns the containers that must not be taken for ones started by hand, although they may differ
-/// from the release. A rollback leaves the container of a one-shot on the failed version, and that
-/// container is still there when the fix begins to wait.
+/// Returns the ids of the containers of a compose service that a rollback may have left on the
+/// failed version. They differ from the release, but must not be taken for ones started by hand.
+///
+/// For example, a rollback does not run the one-shot `migrate` again, so its exited container still
+/// has the failed image when the fix arrives and begins to wait.
 fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
     let record = &plan.observation.record;
     let present = plan.observation.ids_of(key);
     match record.pending.of(key) {
+        // The compose service is being rolled back, or is kept on the release after that.
         _ if plan.target.restores(key) => present,
+        // The change was pending before: keep the listed containers that still exist.
         Some(earlier) => &present & &earlier.left_by_rollback,
+        // A finished one-shot whose change begins to wait, as in the example.
         None if record.service(key).is_some_and(|past| past.completed) => present,
         None => BTreeSet::new(),
     }
@@ -170,14 +202,17 @@ pub fn warning(
     applied: &Applied,
     pending: &Pending,
 ) -> Result<Option<Problem>, Problem> {
-    let (mut versions, mut on_moved_files) = (Vec::new(), Vec::new());
+    let (mut would_start, mut with_new_mounts) = (Vec::new(), Vec::new());
     for PendingChange { key, has_new_image, in_tree, .. } in &pending.changes {
         let name = &key.service;
+        // Look for a changed mount whose new content has already reached the working tree.
         let moved_mount = changed_mounts(scope, plan, key)
             .into_iter()
             .find(|path| !applied.unmoved.touches(path));
-        on_moved_files.extend(moved_mount.map(|_| name.as_str()));
-        versions.extend(match (in_tree, plan.observation.record.service(key)) {
+        with_new_mounts.extend(moved_mount.map(|_| name.as_str()));
+        // Name the most telling difference. `in_tree` is what the compose files in the working tree
+        // declare, if that is not the release, and `past` is the version in the release.
+        would_start.extend(match (in_tree, plan.observation.record.service(key)) {
             (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
                 Some(format!("{name} as {}", new.image))
             }
@@ -188,26 +223,29 @@ pub fn warning(
             (None, _) => moved_mount.map(|path| format!("{name} with the new {path}")),
         });
     }
-    if versions.is_empty()
+    // The user can silence this warning with the setting `acknowledge`.
+    if would_start.is_empty()
         || scope.cx.config.acknowledges(Some(scope.service), &Cause::StartsByHand)
     {
         return Ok(None);
     }
     let message = format!(
         "`docker compose up -d` by hand would start what renew has not deployed: {}",
-        versions.join(", ")
+        would_start.join(", ")
     );
     let mut resolution = use_renew_compose(scope.name());
-    if !on_moved_files.is_empty() {
-        let names = on_moved_files.join(", ");
+    if !with_new_mounts.is_empty() {
+        let names = with_new_mounts.join(", ");
         resolution += &format!(", but for mounted files: any new start of {names} reads those");
     }
     Ok(Some(Problem::setup(Cause::StartsByHand, message, resolution)))
 }
 
-/// Notes the commit of each stack whose files have followed git, while another part of the service
-/// keeps the record at an older commit. No entry advances while a change is unverified, since that
-/// change may still return to the older files.
+/// Returns, by stack, the commit of the compose files in the working tree, for a service that has
+/// moved only in part (`new.behind`). If the stack `shop` is at commit B while `wiki` keeps the
+/// record at commit A, the entry of `shop` says B.
+///
+/// No entry advances while a change is unverified, since a rollback may return to the older files.
 fn files_ahead(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -223,8 +261,11 @@ fn files_ahead(
         .filter(|stack| new.behind && !stack.resolved.services.is_empty())
     {
         let mut files = stack_files::recorded(stack, new).cloned();
+        // No change is unverified, and all files that compose reads for this stack are the
+        // target's.
         if new.attempts.is_empty() && !applied.unmoved.touches_any(&stack.resolved.tracked) {
             let target = stack_files::at_target(scope, stack, new);
+            // An entry for the same files stays, so that an unrelated commit does not alter it.
             let is_known = files
                 .as_ref()
                 .is_some_and(|known| known.inputs == target.inputs && known.paths.is_empty());
@@ -237,9 +278,12 @@ fn files_ahead(
 
 /// Returns true if the working tree no longer has the `older` files of a stack.
 fn has_moved(stack: &Stack, older: &StackFiles, unmoved: &Unmoved) -> bool {
+    // The older files could not be resolved, so it is unknown which paths differ. They count as
+    // gone once all files that compose reads are the target's.
     if older.declares.is_none() {
         return !unmoved.touches_any(&stack.resolved.tracked);
     }
+    // `paths` are those in which the target differs. If one has moved, the old set is incomplete.
     older.paths.iter().any(|path| !unmoved.touches(path))
 }
 
@@ -258,13 +302,16 @@ pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
     let Some(declared) = plan.target.desired.service(key) else { return false };
     let Some(image) = plan.observation.observed.images.get(&declared.image) else { return false };
     let past = plan.observation.record.service(key);
+    // A compose service that the release lacks always counts. One without a recorded image id has
+    // nothing to compare the local image with.
     past.is_none_or(|past| !past.image_id.is_empty() && !image.is(&past.image_id))
         || image.registry == Registry::Newer
         || image.awaits_build(declared)
 }
 
 /// Returns the mounted paths of a compose service whose content in git differs from the release. A
-/// formerly tracked file counts too, because no record knows its content.
+/// formerly tracked file (one that git has dropped and that stayed on the host) counts too, because
+/// no record knows its content.
 pub fn changed_mounts<'p>(
     scope: RunScope<'_>,
     plan: &'p Plan,
@@ -279,9 +326,9 @@ pub fn changed_mounts<'p>(
     changed.map(|(path, _)| path).collect()
 }
 
-/// Returns true if compose by hand would start the waiting image under the reference that the
-/// release has: the local tag has moved or is gone, or compose pulls or builds the image before
-/// every start.
+/// Returns true if compose by hand would start a new image although the reference, say
+/// `web:latest`, is still that of the release (`past`). That happens if the local tag has moved or
+/// is gone, or if compose pulls or builds the image before every start.
 fn gets_other_image(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -30,6 +30,7 @@ pub fn retry_if_old_cannot_start(
         let entries = new.quarantine.get_mut(&key.project).and_then(|of| of.get_mut(&key.service));
         let Some((last, earlier)) = entries.and_then(|all| all.split_last_mut()) else { continue };
         let fails_likewise = failed.get(key).is_some_and(|it| it.cause == Cause::CannotStart);
+        // Go on only if neither version could be started, and no retry is scheduled (`until`) yet.
         if !fails_likewise || !is_unstarted(last) || last.until.is_some() {
             continue;
         }
@@ -51,6 +52,7 @@ pub fn retry_if_old_cannot_start(
 /// with a failed compose service (its culprit), loses its entry once it has had its change.
 pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
     let failed: Keys = decision.failures().map(|(key, _)| key.clone()).collect();
+    // If a failure holds anything back, find the compose services that have a new version even so.
     let mut changed = Vec::new();
     for (key, now) in new.services() {
         if !failed.is_empty() && old.service(&key).is_none_or(|past| !past.runs_as(now)) {
@@ -60,6 +62,7 @@ pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
     for (key, now) in changed {
         let Some(services) = new.quarantine.get_mut(&key.project) else { continue };
         let Some(entries) = services.get_mut(&key.service) else { continue };
+        // Drop a companion's entry (`with` names its culprit) for the version that it now runs.
         entries.retain(|entry| {
             let has_culprit = entry.with.as_ref().is_some_and(|with| failed.contains(with));
             !(has_culprit && entry.holds() && entry.target.runs_as(&now))
@@ -75,6 +78,7 @@ pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
     new.quarantine.retain(|_, services| !services.is_empty());
 }
 
+/// Returns true if a compose service stays on its old image because the new one has failed.
 fn keeps_image(decision: &Decision, key: &ServiceKey) -> bool {
     decision.deferred_images().any(|(other, why)| other == key && why.is_failure())
 }

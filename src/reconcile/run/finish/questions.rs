@@ -22,13 +22,15 @@ use crate::state::record::pending::PendingChange;
 
 /// Finds the news by comparing the `old` record, with which the run began, with the stored one.
 pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> Questions {
+    // All is well with every compose service, so nothing waits.
     if plan.actions.iter().all(Action::is_quiet) {
         return Questions::default();
     }
     let Ok(new) = scope.cx.state.record(scope.name()) else { return Questions::default() };
     let advice = advice(scope.name(), &new);
     let mut asides = Vec::new();
-    let mut tell = |reason: &str, message: &str, told_by| {
+    // `told_by` names the event that gives the same news, should the run send it anyway.
+    let mut add_aside = |reason: &str, message: &str, told_by| {
         asides.push(Aside {
             reason: reason.to_owned(),
             message: hide(message),
@@ -48,28 +50,33 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
             Some(_) => format!("{change} waits too, since a rollback holds the service: {detail}"),
             None => format!("{change} waits too: {detail}"),
         };
-        tell(Reason::Deferred.name(), &message, Some(told_by));
+        add_aside(Reason::Deferred.name(), &message, Some(told_by));
     }
-    // A run reports only one problem. The failure of another compose service would hide the
-    // refusal, and with it the line that a person has to commit to accept the change.
+    // Announce a request to accept a refused change, if the previous run did not make the same one
+    // and there is a `file` to commit its ID to. A run reports only one problem, so the failure of
+    // another compose service would hide the refusal, and with it the line to commit.
     if let Some(request) = new.pending.consent.request.as_ref().filter(|it| it.file.is_some())
         && applied.earlier_request.as_ref() != Some(request)
         && (plan.actions.iter().any(|action| action.reason == Reason::Refused)
             || !written_files::conflicts(scope, &plan.target).is_empty())
     {
-        tell(Reason::Refused.name(), &request.describe(), Some(EventName::Refused));
+        add_aside(Reason::Refused.name(), &request.describe(), Some(EventName::Refused));
     }
     if let Some(message) = stray_ids(plan, (old, &new), &applied.earlier_settings) {
-        tell(Cause::NoEffect.key(), &message, None);
+        add_aside(Cause::NoEffect.key(), &message, None);
     }
-    let used = old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
+    // A commit's consent has been used if a refusal that it accepted (one of its `dangers`) is no
+    // longer listed in the record.
+    let used_consent =
+        old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
     Questions {
-        accepted_by: used.map(|given| format!("accepted by {} ({})", given.by, given.id)),
+        accepted_by: used_consent.map(|given| format!("accepted by {} ({})", given.by, given.id)),
         consent: new.pending.consent.request,
         asides,
     }
 }
 
+/// Returns the ways to end the waits of a service: approving, accepting, or else `renew plan`.
 fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
     let (approval, consent) = (&record.approvals.request, &record.pending.consent.request);
     let mut ways =
@@ -85,12 +92,16 @@ fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
 /// ` (web:1 -> web:2)` if its image changes. Failed changes are left out, and so are those that the
 /// request for approval names itself.
 fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, String)> {
+    // Without an earlier wait that goes on, there is nothing to join. Such a wait is a change that
+    // is still pending, or the hold of a rollback by hand whose `order` has been carried out.
     let was_held = old.hold.is_some() && old.order.is_none();
     if !was_held && old.pending.changes.iter().all(|earlier| new.pending.of(&earlier.key).is_none())
     {
         return Vec::new();
     }
     let decision = &plan.target.decision;
+    // A change is new if it was not pending before, or if git now declares something else for it.
+    // One without a `target` is only a moved tag, and counts if its image is held back.
     let is_new = |change: &&PendingChange| match (old.pending.of(&change.key), &change.target) {
         (Some(earlier), Some(now)) => {
             earlier.target.as_ref().is_some_and(|it| it.sha256 != now.sha256)
@@ -115,10 +126,13 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
     parts
 }
 
-/// Describes the approving or accepting IDs that are new in `x-renew` since the `earlier` settings,
-/// if their stack waits for such an ID and none of them matches on this host. In any other case the
-/// IDs are likely to be meant for other hosts.
+/// Describes the IDs that a commit has added to `approved` or `accepted` in `x-renew` in vain, as
+/// with a typing error. `earlier` has the settings that the previous run went by.
+///
+/// An ID is reported only if its stack waits for one, and no new ID matches on this host. In any
+/// other case the IDs are likely to be meant for other hosts.
 fn stray_ids(plan: &Plan, (old, new): (&Record, &Record), earlier: &[Block]) -> Option<String> {
+    // Collect the compose services that wait for a person.
     let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
     let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));
     if new.approvals.request.is_some() || new.pending.consent.request.is_some() {
@@ -126,19 +140,20 @@ fn stray_ids(plan: &Plan, (old, new): (&Record, &Record), earlier: &[Block]) -> 
     }
     let mut strays = Vec::new();
     for list in IdList::ALL {
-        let known = Vec::from_iter(earlier.iter().flat_map(|block| block.ids(list)));
-        let effective: Vec<&String> = match list {
+        let earlier_ids = Vec::from_iter(earlier.iter().flat_map(|block| block.ids(list)));
+        let matched_ids: Vec<&String> = match list {
             IdList::Approved => new.approvals.given.iter().map(|it| &it.id).collect(),
             IdList::Accepted => old.pending.consent.given.iter().map(|it| &it.id).collect(),
         };
         for block in &new.settings.latest {
-            let is_own =
+            // An `x-renew` block holds for all compose services, or `only_for` some.
+            let is_in_block =
                 |name: &&String| block.only_for.as_ref().is_none_or(|it| it.contains(*name));
-            for listed in block.ids(list).iter().filter(|listed| !known.contains(listed)) {
-                if effective.iter().any(|id| listed.is(id)) {
+            for listed in block.ids(list).iter().filter(|listed| !earlier_ids.contains(listed)) {
+                if matched_ids.iter().any(|id| listed.is(id)) {
                     return None;
                 }
-                if waiting.iter().any(is_own) {
+                if waiting.iter().any(is_in_block) {
                     strays.push(format!("`{}: [{listed}]`", list.key()));
                 }
             }

@@ -72,6 +72,8 @@ pub fn store(
         skipped_rollbacks: &applied.skipped_rollbacks,
         observation,
         commit: &scope.cx.target.id,
+        // The whole service is at the target commit: nothing waits, is vetoed or awaits its
+        // verdict, and no file of the working tree stays behind (`unmoved`).
         arrived: !target.has_waits()
             && !plan.vetoes.keep_commit()
             && applied.open.is_empty()
@@ -83,8 +85,8 @@ pub fn store(
     log_left_down(scope, old, &new);
     // The `x-renew` settings that this run went by become those of the release once the whole
     // service has arrived at the target commit. They also do if the service is at rest, with
-    // nothing to change, even while no window is open. A service without a release always takes
-    // them.
+    // nothing to change, even while no window is open; but not in an inner run, which is a rollback
+    // or a repair during a build. A service without a release always takes them.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
         && decision.deferred_images().next().is_none()
         && applied.tried.is_empty()
@@ -98,22 +100,30 @@ pub fn store(
     report.notes.extend(note_ports(scope, plan, applied, &mut new));
     new.local_url_answered = plan.gate(scope).answered();
     new.delays = backoff::after_run(scope, plan, old, applied);
+    // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
+    // refusals to replace tracked files which were written on this host.
     let written = written_files::dangers(scope, target);
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, written);
     number_release(scope, plan, old, applied, &mut new);
+    // End a consent by commit that is used up, and note what a rolled back version has left in the
+    // places of moved data.
     consent::settle(scope, &mut new);
     move_over::settle(observation, &mut new);
     quarantine::carry_over(decision, old, &mut new);
     quarantine::retry_if_old_cannot_start(scope, decision, applied, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
+    // This many earlier releases stay on the host, beside the current one.
     let n_kept = archive::n_kept(scope, old);
     if !scope.is_beside_build() {
+        // End a rollback by hand that has been carried out, keep the snapshot of this run, and give
+        // up the snapshots that have expired.
         ordered::settle(applied, &mut new);
         data_record::settle(scope, plan, applied, &mut new);
         report.notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
     }
+    // Forget the networks that were joined by hand once the new containers have run.
     extra_networks::settle(scope, plan, &mut new, report);
-    // If this cannot be found out, the release must be stored all the same.
+    // If the pending changes cannot be worked out, the release must be stored all the same.
     if let Err(problem) = note_pending(scope, plan, (applied, decision), &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
@@ -133,6 +143,8 @@ pub fn store(
             log::warn!("{}: {problem}", scope.name());
         }
     }
+    // For the other runs of this pass: note the containers whose namespaces or volumes this service
+    // shares, and queue the services that use a file with which this one has failed or recovered.
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
@@ -146,6 +158,7 @@ fn write(
     (old, n_kept): (&LockedRecord<'_>, usize),
     new: &mut Record,
 ) -> Result<(), Problem> {
+    // Skip the write if the file that the run has loaded already has exactly this record.
     if !scope.cx.loaded.take().is_some_and(|it| it.is_stored(scope.name(), new)) {
         scope.cx.state.store(old.lock, new)?;
     }
@@ -153,8 +166,8 @@ fn write(
         releases::trim(&scope.cx.state, old.lock, n_kept)?;
     }
     // Snapshots are deleted only after the record is stored. Otherwise a kill would leave a half
-    // deleted folder that the record still lists as a snapshot. The deletions change the record, so
-    // it is stored again.
+    // deleted folder that the record still lists as a snapshot. Deleting them or decrypted files
+    // (`opened_files`) changes the record, so it is stored again. With `|`, both calls always run.
     if delete_unused(&mut new.data)
         | opened_files::tidy(scope.cx, scope.name(), &plan.target.stacks, new, old)
     {
@@ -244,12 +257,14 @@ fn number_release(
 ) {
     let comparison = Comparison::new(plan, old);
     let is_first = (old.projects.is_empty() || old.provisional) && !new.projects.is_empty();
+    // The changed compose services count as deployed if they are good or still starting, and are
+    // not left `open` for the next run to judge.
     let mut deployed = comparison.changed(applied);
     deployed.retain(|key, _| {
         matches!(applied.verdicts.get(key), Some(Verdict::Good | Verdict::Starting))
             && !applied.open.contains(key)
     });
-    // A removal gets a verdict only if it fails.
+    // A removal gets a verdict only if it fails, so one without a verdict has succeeded.
     let removed_any = applied.tried.iter().any(|action| {
         action.step == Step::Remove
             && comparison.is_change(action)
@@ -293,6 +308,7 @@ fn number_release(
 fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
     new.services().any(|(key, now)| {
         old.service(&key).is_some_and(|past| {
+            // Another version of compose may print the same definition differently.
             let is_redefined = past.definition_sha256 != now.definition_sha256
                 && past.compose_version == now.compose_version;
             let both_exist = !past.image_id.is_empty() && !now.image_id.is_empty();
@@ -303,9 +319,9 @@ fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
     })
 }
 
-/// Returns the probation for the `deployed` compose services that have got new containers, which
-/// the value in the map says. There is none if no container was created or `verify.probation` is
-/// zero.
+/// Returns the probation for the `deployed` compose services that have got new containers; those
+/// have the value true in the map. There is none if no container was created or `verify.probation`
+/// is zero.
 fn begin_probation(
     scope: RunScope<'_>,
     applied: &Applied,

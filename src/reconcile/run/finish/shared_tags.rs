@@ -25,8 +25,11 @@ pub fn note(
     new: &mut Record,
     report: &mut ServiceReport,
 ) {
-    let mut all = new.pending.shared_tags.clone();
-    all.retain(|tag| new.image_pairs().any(|(_, id)| id == tag.to));
+    // Keep the earlier entries while this service still has the image to which the tag went.
+    let mut entries = new.pending.shared_tags.clone();
+    entries.retain(|tag| new.image_pairs().any(|(_, id)| id == tag.to));
+    // Find the pairs of reference and image id for which this run has moved the tag: the local tag
+    // names that image now, renew has pulled it, and the old release did not have the pair.
     let mut moved = Vec::from_iter(new.image_pairs());
     moved.retain(|&(reference, id)| {
         let fact = plan.observation.observed.images.get(reference);
@@ -35,26 +38,28 @@ pub fn note(
             && !old.image_pairs().any(|pair| pair == (reference, id))
     });
     if moved.is_empty() {
-        new.pending.shared_tags = all;
+        new.pending.shared_tags = entries;
         return;
     }
     let others = scope.cx.config.here().filter(|other| other.name.as_str() != scope.name());
     for other in others {
         // The status shows a record that cannot be read as a failure of its own.
         let Ok(theirs) = scope.cx.state.record(other.name.as_str()) else { continue };
-        let mut taken = Vec::new();
+        // Does the other release have another image under one of these tags? `listed` gives a
+        // reference the spelling that the engine uses.
+        let mut affected = Vec::new();
         for (reference, from) in theirs.image_pairs() {
             let new =
                 moved.iter().find(|(own, to)| listed(own) == listed(reference) && *to != from);
             if let Some(&(_, to)) = new {
-                taken.push(SharedTag {
+                affected.push(SharedTag {
                     reference: reference.into(),
                     from: from.into(),
                     to: to.into(),
                 });
             }
         }
-        if let Some(warning) = theirs.warning_of(other.name.as_str(), &taken)
+        if let Some(warning) = theirs.warning_of(other.name.as_str(), &affected)
             && needs_notice(scope, other, &theirs)
         {
             let message = &warning.to_string();
@@ -63,17 +68,20 @@ pub fn note(
             publish::event(scope.cx.clients, scope.cx.config, event);
             report.notes.push(format!("{}: {message}", other.name));
         }
-        taken.retain(|tag| !all.contains(tag));
-        all.extend(taken);
+        affected.retain(|tag| !entries.contains(tag));
+        entries.extend(affected);
     }
-    new.pending.shared_tags = all;
+    new.pending.shared_tags = entries;
 }
 
-/// Returns true if a service may hold the new image back, and has no run in this pass that would say so.
+/// Returns true if the `other` service, whose record is `theirs`, may keep the new image waiting,
+/// and no run of it in this pass will warn of that.
 fn needs_notice(scope: RunScope<'_>, other: &Service, theirs: &Record) -> bool {
     let name = other.name.as_str();
     let other = other.with_settings(&theirs.settings.latest);
     let is_paused = !matches!(pause::active(&scope.cx.state, name, scope.now()), Ok(None));
+    // It would not simply deploy the image: it needs an approval or a snapshot first, or has
+    // changes that wait already.
     let is_guarded =
         other.asks_approval() || other.takes_snapshots() || !theirs.pending.changes.is_empty();
     let will_run = scope.cx.queue.is_pending(name) || scope.cx.queue.has_partner(name);

@@ -45,15 +45,19 @@ pub fn settle(
     if journal.is_empty() || refusal(plan).is_some() {
         return Ok(());
     }
+    // The lease has been taken out of the configuration, so the slot has no purpose any more.
     if scope.service.lease.is_none() {
         return slot(scope).release();
     }
     // The stored record has the results of this run and of its rollback.
     let record = scope.cx.state.record(scope.name())?;
     match progress(scope, plan, &record, applied, &journal) {
-        // A run that is stopped during its checks has not tried the fix that the other hosts wait for.
+        // `journal.kept` names the failure for which the slot is being kept. A run that ends in an
+        // error, as when it is stopped during its checks, has not tried the fix that the other
+        // hosts wait for.
         Progress::Done if end.is_err() && journal.kept.is_some() => Ok(()),
         Progress::Done => slot(scope).release(),
+        // Write the reason down at the first failure, and again after each new try.
         Progress::Failed(key) if journal.kept.is_none() || is_new_try(plan, applied, &key) => {
             let commit = short(&scope.cx.target.id);
             let why = format!("the change of {} failed at commit {commit}", key.service);
@@ -73,10 +77,12 @@ fn progress(
 ) -> Progress {
     let Plan { target, observation, .. } = plan;
     let images = Some(&observation.observed.images);
+    // Work out from the stored record which versions a failure holds back now (`failures`).
+    // `ever_failed` also has those that are due for another try.
     let waits = target.waits_in(scope, record, Some(observation));
     let decision = Decision::before_plan(&waits, &observation.observed);
     let failures = decision.failures().into_map();
-    let failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
+    let ever_failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
     let mut progress = Progress::Done;
@@ -87,12 +93,14 @@ fn progress(
         {
             return Progress::Failed(key);
         }
-        // A hold, a window or a broken commit keeps the bad version from being tried here. The other
-        // hosts would still take it, so the slot stays.
+        // A hold, a window or a broken commit keeps the bad version from being tried here. The
+        // other hosts would still take it, so the slot stays.
         let hides_failure = record.hold.is_some()
             || applied.blocked.contains_key(&key)
-            || is_put_off(plan, &key) && failed.contains_key(&key)
+            || is_put_off(plan, &key) && ever_failed.contains_key(&key)
             || target.stacks.fallen_back.is_some();
+        // The change also stays open if it went back with another failure, if it has begun and is
+        // not known to be good (an attempt), or if its containers are unwell.
         if journal.kept.is_some() && hides_failure
             || failure.is_some()
             || record.attempt(&key).is_some()
@@ -104,7 +112,8 @@ fn progress(
     progress
 }
 
-/// Returns true if a window or the gate holds the change of a compose service back.
+/// Returns true if the change of a compose service is deferred, as by a window, or refused, as by
+/// the quorum gate.
 fn is_put_off(plan: &Plan, key: &ServiceKey) -> bool {
     let mut own = plan.actions.iter().filter(|action| action.belongs_to(key));
     own.any(|action| matches!(action.reason, Reason::Deferred | Reason::Refused))

@@ -44,9 +44,11 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
         warn_of_values(scope, target, &mut report);
     }
     report.notes.extend(settings::note(scope, record));
+    // Note each `per_service` entry that names no compose service of the stacks.
     for name in scope.service.per_service.keys().filter(|name| !target.stacks.declares(name)) {
         report.notes.push(settings::unknown_name(name));
     }
+    // For each image that renew builds, note the inputs whose changes it cannot detect.
     for (_, source) in Sources::of(&target.stacks, scope.service).own() {
         for what in &source.recipe.unfollowed {
             report
@@ -87,11 +89,15 @@ pub fn finish(
     result: &mut Result<Outcome, Problem>,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
+    // Queue the services that share a namespace or volumes with a replaced container, and report on
+    // a rollback by hand (`ordered`) and on snapshots.
     dependents::queue_repairs(scope, plan, applied);
     ordered::report(scope, record, result, report);
     data_record::report(scope, record, applied, report);
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
+    // A rollback is an inner run, and leaves the following to the run that has started it.
     if !scope.is_rollback() {
+        // If this stack was to replace one that has left git, give the old one a run to come back.
         if outcome == Outcome::RolledBack || outcome == Outcome::Failed && !applied.tried.is_empty()
         {
             succession::recall_predecessors(scope, record);
@@ -103,6 +109,8 @@ pub fn finish(
         // A good verdict without an action completes the change of an interrupted run.
         let verified_any = applied.open.is_empty()
             && applied.verdicts.values().any(|verdict| *verdict == Verdict::Good);
+        // `clean_script` is due if `pre_script` has run and agreed, or the run has worked on a
+        // change.
         if applied.script_agreed || verified_any || !applied.tried.is_empty() {
             let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
@@ -119,6 +127,7 @@ pub fn finish(
             report.notes.push(format!("the lease slot may still be taken: {problem}"));
         }
     }
+    // A run that has acted still needs its report, so the error goes into that.
     if let Err(problem) = result.clone() {
         if scope.is_rollback() || applied.tried.is_empty() {
             return Err(problem);
@@ -133,10 +142,13 @@ pub fn finish(
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
+    // Reword the planned actions so that they say why they were not carried out.
     blocked::mark(&mut report.actions, &applied.blocked);
     mark_unbuilt(plan, report);
     skipped_updates::mark(scope, plan, report);
     report.tried.clone_from(&applied.tried);
+    // Changes that this run has only judged count as its own: those of an earlier run
+    // (`concluded`), and those that somebody has made by hand.
     report.tried.extend(applied.concluded().cloned());
     for action in applied.by_hand.iter().filter(|action| !applied.open.contains(&action.key())) {
         report.notes.push(format!("{} was {}", action.compose_service, action.detail));
@@ -152,14 +164,17 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let Plan { target, observation, .. } = plan;
     let encrypted =
         encrypted_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
-    let own = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
+    let own_stack_warning = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
+    // Find what containers will not get as the compose files intend, such as keys that compose
+    // ignores.
     let misread = target.stacks.list.iter().flat_map(misreadings);
     let misread =
         misread.filter(|it| !scope.cx.config.acknowledges(Some(scope.service), &it.cause));
     for warning in misread
         .chain(encrypted)
         .chain(settings::warnings(scope, &target.stacks))
-        .chain(own)
+        .chain(own_stack_warning)
+        // The warning of the check for changes that need approval.
         .chain(target.question.warning.clone())
     {
         report.notes.push(warning.to_string());
@@ -179,6 +194,7 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let Observation { record, containers, .. } = &plan.observation;
     let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
     let mut remarks = Remarks { approval_id, has_unhealthy, ..Remarks::default() };
+    // List the images whose registry could not be asked.
     for (name, image) in &plan.observation.observed.images {
         // With the containerd image store, the failed lookup may be that of the image's own digest
         // and not that of its name.
@@ -194,6 +210,8 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
             remarks.unasked.push((name.clone(), failure));
         }
     }
+    // List the compose services that run although their profile is off. The model has only the
+    // active ones, whereas `resolved.services` has all.
     for stack in &plan.target.stacks.list {
         for name in &stack.resolved.services {
             let key = ServiceKey::new(stack.project(), name);
@@ -211,6 +229,8 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     remarks
 }
 
+/// Returns true if another service has the compose service in its record, or a service of this pass
+/// declares it in an active profile.
 fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
     scope.cx.worktree.ownership().recorded_owners(key).iter().any(|owner| owner != scope.name())
         || scope.cx.shared_projects.is_claimed(key)
@@ -218,6 +238,8 @@ fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
 
 /// Notes the starting point of the run, from which the history later explains its changes.
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
+    // The run keeps to the commit of the release if the target does not resolve, or a rollback by
+    // hand holds the service.
     let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
     let mut baseline = Baseline {
         from: if record.is_release() { record.commit.clone() } else { String::new() },
@@ -225,6 +247,7 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
         used: target.stacks.paths(),
         ..Baseline::default()
     };
+    // The sources of built images count as used paths too.
     let recipes = target.stacks.list.iter().flat_map(|stack| stack.resolved.recipes.values());
     baseline.used.extend(recipes.flat_map(|recipe| recipe.paths.values().cloned()));
     for (project, recorded) in &record.projects {
@@ -234,9 +257,12 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             // this run, and any container is then an addition.
             let replicas = target.effective().service(&key).map_or(0, |new| new.replicas);
             let has_grown = service.replicas == 0 || replicas > service.replicas;
+            // A one-shot whose container a restore of data has removed is added anew as well.
             if has_grown || record.data.is_undone(&key, service) {
                 baseline.grown.insert(key.clone());
             }
+            // A rollback does not run a finished one-shot again, so its container may still have
+            // the image that failed at another commit.
             let one_shot = record
                 .last_quarantine(&key)
                 .filter(|it| service.completed && it.commit != baseline.commit)
@@ -245,11 +271,14 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             baseline.images.insert(key, service.image.clone());
         }
     }
+    // For a rollback by hand (an order), note the images that it goes back from.
     if record.order.is_some() {
         let before = record.before_order(OrderStage::Open);
         baseline.left_by_order =
             before.services().map(|(key, it)| (key, it.image.clone())).into_map();
     }
+    // List the files that compose has read and git does not have. Those that were written since the
+    // release, like an edited env file, can explain a change that no commit explains.
     let untracked = target.stacks.list.iter().flat_map(|stack| &stack.resolved.untracked);
     let env_file = scope.service.env_file.as_ref();
     for path in untracked.map(|(path, _)| path).chain(env_file) {

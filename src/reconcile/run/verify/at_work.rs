@@ -37,10 +37,10 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// The shortest measurement. It also applies to containers that have not failed, and would only go
 /// back with another.
 const WINDOW_MIN: Duration = Duration::from_secs(3);
-/// The time after its timeout for which a container is excused by the work of a long-lived process.
+/// How long after its timeout a container may stay busy before it counts as stalled.
 const PATIENCE: TimeDelta = TimeDelta::minutes(30);
 
-/// The reason why a change stays although its work no longer excuses it.
+/// The reason given for not rolling a stalled change back.
 const STALLED: &str = "it or its database was found at work: it may be crashing under a supervisor, or migrating data";
 
 /// The measurement of the containers whose work a rollback would cut off.
@@ -51,6 +51,7 @@ pub struct WorkCheck {
     overdue: Vec<Container>,
     /// The monotonic and the wall time at which the measurement began.
     began: (Duration, DateTime<Utc>),
+    /// How long the measurement lasts at least.
     window: Duration,
 }
 
@@ -67,20 +68,29 @@ impl WorkCheck {
         let clients = scope.cx.clients;
         let (mut meters, mut overdue, mut window) = (Vec::new(), Vec::new(), WINDOW_MIN);
         for (key, verdict) in &applied.verdicts {
+            // Late means that it runs but was not ready in time: the URL stayed silent, or its
+            // health check or port never came up. One in `verified` was ready before its soak.
             let is_late = matches!(verdict, Verdict::Bad(problem) if problem.cause == Cause::LocalUrl
                 || [Cause::Unhealthy, Cause::NotListening].contains(&problem.cause) && !applied.verified.contains(key));
+            // It is good itself, and would only go back with a failed one. If its `on_failure` asks
+            // for a rollback explicitly, it is not spared.
             let goes_along = failure.is_some_and(|failure| failure.companions.contains(key))
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
             // A migration may be cut off if its data is restored from a snapshot anyway.
             let is_at_risk =
                 (is_late || goes_along) && !failure.is_some_and(|it| it.with_data.contains(key));
+            // Only a change that is under way is measured: the record has an attempt for it, which
+            // has not `ended` in an earlier failure.
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
             for container in plan.observation.containers_of(key).filter(|_| !attempt.ended) {
                 let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
+                // A container that is down, or is ready by its health check, is not migrating.
                 if !seen.has_process() || seen.is_healthy() && applied.verified.contains(key) {
                     continue;
                 }
+                // Measure the container if it has data of its own, and for a late one also the
+                // databases that it uses.
                 let own = Some(container).filter(|own| holds_data(scope, own, &attempt.goal.files));
                 let mut writers: Vec<Container> = own.into_iter().cloned().collect();
                 if is_late {
@@ -116,10 +126,13 @@ impl WorkCheck {
         }
         let elapsed = clients.clock.monotonic() - self.began.0;
         let (mut is_over, mut undecided) = (elapsed >= self.window, BTreeMap::new());
+        // Look at the overdue containers again. One that has come up after all is spared, and the
+        // others are still `late`.
         let mut late = Vec::new();
         for container in &self.overdue {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(mut seen) = seen else { continue };
+            // Ignore a health check that was failing before the change too.
             hide_waived_check(&applied.initial_state.checks, &container.key(), &mut seen);
             is_over &= self.has_fresh_health(&seen, elapsed);
             if has_come_up(scope, applied, &container.key(), &seen)
@@ -136,17 +149,21 @@ impl WorkCheck {
             clients.show(Doing::new(Phase::Verifying, "whether the new containers are at work"));
             return Err(poll_again(clients, PAUSE_MAX));
         }
+        // The measurement is over. Decide for each compose service whether its work spares it.
         for (key, (work, worker)) in self.busiest(scope)? {
             let mut why = format!("{worker} is at work, and may be migrating data");
             let seen = late.iter().find(|(late, _)| *late == key).map(|(_, seen)| seen);
             let problem = seen.map(|seen| lack(scope, applied, &key, seen)).transpose()?.flatten();
             match seen.zip(problem) {
+                // It stays in place, but a person is called.
                 Some((seen, problem)) if is_stalled(scope, plan, &key, seen, work) => {
                     why = STALLED.to_owned();
                     applied.stalled.insert(key.clone(), problem);
                 }
+                // Nothing would be cut off, so the verdict stays as it is.
                 _ if work == Work::Idle => continue,
                 Some((_, problem)) => why = format!("{why} ({})", problem.message),
+                // It has come up meanwhile, and keeps that reason.
                 None if undecided.contains_key(&key) => continue,
                 None => {}
             }
@@ -164,8 +181,8 @@ impl WorkCheck {
         Ok(())
     }
 
-    /// Ends the measurement. Returns the weightiest work for each compose service, with the
-    /// name of the container that does it.
+    /// Ends the measurement. Returns for each compose service the highest level of work (idle,
+    /// short-lived, lasting) among its meters, with the name of the container that does it.
     fn busiest(
         &mut self,
         scope: RunScope<'_>,
@@ -180,8 +197,8 @@ impl WorkCheck {
         Ok(busiest)
     }
 
-    /// Returns true if a health check has run during the measurement, or is overdue. An older result
-    /// may be from just before a migration ended.
+    /// Returns true if a health check has run during the measurement, or is overdue, or if there is
+    /// none to wait for. An older result may be from just before a migration ended.
     fn has_fresh_health(&self, seen: &Inspected, elapsed: Duration) -> bool {
         let Some(check) = seen.healthcheck.as_ref().filter(|_| seen.has_process()) else {
             return true;
@@ -216,8 +233,9 @@ fn lack(
     Ok(Some(Problem::engine(verdict.cause.clone(), message, resolution)))
 }
 
-/// Returns true if its `work` no longer excuses a late container: only short-lived processes do it,
-/// as under a supervisor that restarts a crashing program, or it has gone on for too long.
+/// Returns true if a late container counts as stalled, so that a person has to look at it. That is
+/// so if only short-lived processes do its `work`, as under a supervisor that restarts a crashing
+/// program, or if the work has gone on for `PATIENCE` beyond the timeout.
 ///
 /// A container stays stalled. Once a person has been called, a pause in the work neither takes the
 /// alarm back nor causes a rollback.
@@ -229,18 +247,23 @@ fn is_stalled(
     work: Work,
 ) -> bool {
     let record = &plan.observation.record;
-    let changed = record.attempt(key).and_then(|it| it.began).into_iter().chain(seen.created).min();
-    let beyond = changed.and_then(|changed| (scope.now() - changed - PATIENCE).to_std().ok());
+    let changed_at =
+        record.attempt(key).and_then(|it| it.began).into_iter().chain(seen.created).min();
+    let past_patience =
+        changed_at.and_then(|changed_at| (scope.now() - changed_at - PATIENCE).to_std().ok());
     work == Work::ShortLived
         || work == Work::Lasting
-            && beyond.is_some_and(|beyond| beyond >= scope.service.verify.timeout)
+            && past_patience
+                .is_some_and(|past_patience| past_patience >= scope.service.verify.timeout)
         || record.pending.baseline.stalled.contains(&seen.id.0)
 }
 
 /// Returns true if a container that was late now passes its health check, and listens.
 fn has_come_up(scope: RunScope<'_>, applied: &Applied, key: &ServiceKey, seen: &Inspected) -> bool {
-    let was_deaf = matches!(applied.verdicts.get(key), Some(Verdict::Bad(it)) if it.cause == Cause::NotListening);
-    let is_well = seen.is_healthy() && seen.failed_probes == 0 || was_deaf && seen.health.is_none();
+    let lacked_port = matches!(applied.verdicts.get(key), Some(Verdict::Bad(it)) if it.cause == Cause::NotListening);
+    // Without a health check, only a missing port can have come right.
+    let is_well =
+        seen.is_healthy() && seen.failed_probes == 0 || lacked_port && seen.health.is_none();
     let ports = applied.initial_state.ports_of(key);
     is_well && seen.has_process() && ports.first_missing(scope.cx.clients, seen) == Ok(None)
 }
@@ -250,7 +273,8 @@ fn is_blamed_for_url(applied: &Applied, key: &ServiceKey) -> bool {
     matches!(verdict, Some(Verdict::Bad(problem)) if problem.cause == Cause::LocalUrl)
 }
 
-/// The neighbours with data that a compose service depends on or names.
+/// Returns the containers with data that a compose service depends on or names in its definition. A
+/// migration that it runs may show as their work and not as its own.
 fn databases(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -67,22 +67,28 @@ pub fn find(
 ) -> Result<Consequences, Problem> {
     let mut failed = against_change(plan, record, applied);
     let undecided = undecided(scope, plan, record, applied);
+    // Nothing to decide. A failure during a rollback starts no further rollback.
     if undecided.is_empty() && (failed.is_empty() || scope.is_rollback()) {
         return Ok(Consequences::default());
     }
-    let mut run = Verdicts { undecided, ..verdicts(scope, plan, record, applied, &failed) };
+    let mut facts = Verdicts { undecided, ..verdicts(scope, plan, record, applied, &failed) };
     let (changed, faulty): (Keys, Keys) =
-        (run.changed.all.clone(), run.faults.keys().cloned().collect());
+        (facts.changed.all.clone(), facts.faults.keys().cloned().collect());
+    // Find out whether data can go back too, from a snapshot: that of the failed changes and of the
+    // compose services tied to them.
     let mut blamed = &faulty & &changed;
     blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
     let served = served(scope, plan, applied, &failed)?;
     let change = Change { changed: &changed, failed: &faulty, served: &served };
-    let data = data_rollback::find(scope, plan, record, &change, &tied_to(&blamed, &run.changed))?;
+    let data =
+        data_rollback::find(scope, plan, record, &change, &tied_to(&blamed, &facts.changed))?;
     let data = data.unwrap_or_default();
+    // If nothing speaks against the restore, the users of that data can go back with it.
     if data.stays.is_none() {
-        run.restorable.clone_from(&data.users);
+        facts.restorable.clone_from(&data.users);
     }
-    let Ruling { culprits, companions, with_data, skipped_rollbacks, open } = failure::find(&run);
+    // `decide::failure` applies the rules.
+    let Ruling { culprits, companions, with_data, skipped_rollbacks, open } = failure::find(&facts);
     failed.retain(|key, _| culprits.contains(key));
     let data_stays = data.stays.clone();
     let failure =
@@ -101,7 +107,10 @@ fn served(
     const CHECKS: [Cause; 3] = [Cause::Unhealthy, Cause::NotListening, Cause::LocalUrl];
     let by_check = failed.iter().filter(|(_, problem)| CHECKS.contains(&problem.cause));
     let mut served = Served::default();
+    // Each of them has served users if anybody has called it.
     served.if_called.extend(by_check.map(|(key, _)| key.clone()));
+    // One that only lacks a port has surely worked if it has passed a health check, listens on
+    // another expected port, or was good at first. A container that is gone is assumed to have.
     for (key, _) in failed.iter().filter(|(_, problem)| problem.cause == Cause::NotListening) {
         for container in plan.observation.containers_of(key) {
             let seen = scope.cx.clients.engine()?.inspect(&container.id)?;
@@ -147,12 +156,13 @@ fn verdicts(
     failed: &BTreeMap<ServiceKey, Problem>,
 ) -> Verdicts {
     let Plan { target, observation, .. } = plan;
+    // The changed compose services. The value is true for those that have got new containers.
     let mut created = Comparison::new(plan, record).changed(applied);
     let predecessors = succession::predecessors(scope, record);
     // A new stack that replaces one which has left git goes back as a whole, and its predecessor
     // runs again.
-    let succeeds = !predecessors.is_empty();
-    if succeeds {
+    let replaces_stack = !predecessors.is_empty();
+    if replaces_stack {
         let made = applied
             .tried
             .iter()
@@ -161,12 +171,17 @@ fn verdicts(
             .chain(observation.unproven.clone());
         created.extend(made.filter(|key| record.service(key).is_none()).map(|key| (key, true)));
     }
+    // A finished one-shot may have migrated data, which speaks against a rollback. That is no
+    // concern in the first deployment of a replacing stack that takes over no data.
     let may_migrate =
-        !succeeds || record.is_release() || predecessors.iter().any(|(_, it)| it.takes_data);
+        !replaces_stack || record.is_release() || predecessors.iter().any(|(_, it)| it.takes_data);
+    // Finds the reason why a compose service may not go back. For the first deployment of a
+    // replacing stack only `on_failure: "keep"` counts, since it has a predecessor to go back to.
     let hindrance = |key: &ServiceKey| {
         let is_kept =
             scope.service.for_compose_service(&key.service).on_failure == Some(OnFailure::Keep);
-        hindrance(scope, record, key, None).filter(|_| !succeeds || is_kept || record.is_release())
+        hindrance(scope, record, key, None)
+            .filter(|_| !replaces_stack || is_kept || record.is_release())
     };
     let all: Keys = created.keys().chain(failed.keys()).cloned().collect();
     let select = |is_it: &dyn Fn(&ServiceKey) -> bool| {
@@ -187,6 +202,7 @@ fn verdicts(
         faults: faults(scope, plan, record, &created, failed),
         verified: applied.verified.clone(),
         acted_on: applied.tried.iter().map(Action::key).collect(),
+        // Those with new containers that no run has accepted yet.
         unproven: observation.unproven.clone(),
         completed: select(&|key| may_migrate && observation.is_completed(key)),
         migrations: select(&|key| {
@@ -197,9 +213,11 @@ fn verdicts(
         }),
         hindered: all.iter().filter_map(|key| Some((key.clone(), hindrance(key)?))).into_map(),
         insistent: select(&|key| ties::demands_rollback(scope, key)),
+        // Those whose old container still runs beside the new one, as under `start_first`.
         still_served: select(&|key| observation.is_still_served(key)),
+        // Those of a project that takes the place of another, and so goes back as a whole.
         as_a_whole: select(&|key| {
-            succeeds && !record.is_release()
+            replaces_stack && !record.is_release()
                 || target.stacks.renamed.iter().any(|it| key.project == it.to)
         }),
         in_rename: select(&|key| target.stacks.had_another_name(&key.project)),
@@ -220,8 +238,10 @@ fn faults(
     for (key, problem) in failed.iter().filter(|_| !scope.is_rollback()) {
         if created.contains_key(key) || !record.is_release() && record.service(key).is_none() {
             let fault = Fault {
+                // True if a container ran and went bad, false if it could not even be started.
                 has_run: problem.cause.blame() == Blame::Change,
                 needs: target.dependencies_of(key),
+                // Its dependents, and those that exchange a port, a name or data with it (`turns`).
                 bound: bound_to(&[key.clone()].into(), &target.stacks.depends_on(), turns),
             };
             faults.insert(key.clone(), fault);
@@ -304,8 +324,10 @@ pub fn cut_off_too_often(
 pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option<Problem> {
     let mut failed = applied.failed();
     failed.retain(|key, problem| {
+        // This run or an interrupted one has created its containers.
         let was_made = applied.action(key).is_some_and(Action::makes)
             || plan.observation.unproven.contains(key);
+        // A restore is under way (it has `removed` containers), and has taken this one down.
         let has_other_data = !record.data.removed.is_empty() && record.data.stopped.contains(key);
         (was_made && plan.target.restores(key) || has_other_data)
             && counts(key, problem, &plan.observation)
@@ -316,7 +338,8 @@ pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option
         .map(|(_, it)| it.clone())
 }
 
-/// Returns true if a problem speaks against a version, or leaves its compose service down.
+/// Returns true if a problem speaks against a version, or leaves its compose service down. It never
+/// counts if somebody else has worked on the same containers meanwhile (`Disturbed`).
 fn counts(key: &ServiceKey, problem: &Problem, observation: &Observation) -> bool {
     problem.cause.blame() != Blame::Disturbed
         && (problem.cause.speaks_against_target() || is_down(key, observation))

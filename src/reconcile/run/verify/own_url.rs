@@ -48,6 +48,7 @@ pub struct UrlCheck {
     stale: BTreeMap<ContainerId, (Container, Option<DateTime<Utc>>)>,
     /// The monotonic time since which the URL is asked.
     since: Duration,
+    /// How long the URL may stay silent: `verify.timeout`.
     patience: Duration,
 }
 
@@ -55,14 +56,19 @@ impl UrlCheck {
     /// Prepares to ask, unless nothing has changed or a changed compose service is not good.
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
         let mut changed = BTreeSet::new();
+        // A service that is being taken down (`is_leaving`) is not expected to answer.
         if scope.service.health.local_url.is_some() && !scope.service.is_leaving() {
             let comparison = Comparison::new(plan, record);
+            // A change is whatever has created containers, deployed a part of the target or undone
+            // a failed change, also in an earlier run that did not verify it (`unproven`).
             let acted = applied.tried.iter().filter(|action| {
                 action.makes() || comparison.is_change(action) || plan.undoes(action)
             });
             changed.extend(acted.map(Action::key).chain(plan.observation.unproven.iter().cloned()));
             changed.retain(|key| !plan.observation.is_completed(key));
         }
+        // If a change is not good, a silent URL adds nothing. With `changed` empty, it is not
+        // asked.
         let is_removed = |key| applied.action(key).is_some_and(|it| it.step == Step::Remove);
         if !changed.iter().all(|key| applied.is_good(key) || is_removed(key)) {
             changed.clear();
@@ -96,11 +102,17 @@ impl UrlCheck {
         applied: &mut Applied,
     ) -> Resumable<()> {
         while !self.changed.is_empty() {
-            let is_last = self.stale.is_empty();
-            let patience = if is_last { self.patience } else { self.patience.min(RESTART_AFTER) };
+            // At most two rounds: a short wait before the dependents are restarted, and then the
+            // full one.
+            let has_nothing_to_restart = self.stale.is_empty();
+            let patience = if has_nothing_to_restart {
+                self.patience
+            } else {
+                self.patience.min(RESTART_AFTER)
+            };
             match plan.gate(scope).own_url(self.since, patience)? {
                 OwnUrl::Answers | OwnUrl::Unknown => break,
-                OwnUrl::Silent(message) if is_last => {
+                OwnUrl::Silent(message) if has_nothing_to_restart => {
                     let verdict = self.judge_silence(scope, plan, applied, message)?;
                     let blamed = behind_url(scope, plan, &self.changed);
                     applied.verdicts.extend(blamed.into_iter().map(|key| (key, verdict.clone())));
@@ -113,7 +125,8 @@ impl UrlCheck {
         Ok(())
     }
 
-    /// The silence speaks against the change, unless somebody has stopped a container since.
+    /// Returns the verdict for a URL that has stayed silent. It is bad, unless somebody has stopped
+    /// a related container on purpose, which would explain the silence too.
     fn judge_silence(
         &self,
         scope: RunScope<'_>,
@@ -138,6 +151,8 @@ impl UrlCheck {
         )))
     }
 
+    /// Restarts the dependents that may have an outdated address, except those that renew only
+    /// observes. The wait for the URL then begins anew.
     fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
         let launcher = Launcher {
             clients: scope.cx.clients,
@@ -227,6 +242,7 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
                 scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
             let what = match applied.restarted.contains(&dependent) {
                 true => "was restarted, because local_url was silent",
+                // Under `start_first`, a URL that answers shows that the new address was found.
                 false if starts_first && plan.gate(scope).answered().is_some() => continue,
                 false if has_moved => "runs on and may keep the old one",
                 false => continue,
@@ -260,6 +276,8 @@ fn running_dependents<'c>(
     key: &'c ServiceKey,
     containers: &'c [Container],
 ) -> impl Iterator<Item = &'c Container> {
+    // The compose service counts as replaced if this run has created its containers, or has no
+    // action for it, since an earlier run has then made the change.
     let is_new = applied.action(key).is_none_or(Action::makes);
     let replaced = containers.iter().find(|container| is_new && container.belongs_to(key));
     let hosts = replaced.map(|it| host_names(plan, it));

@@ -29,26 +29,32 @@ pub struct Soak {
     second_poll: Watch,
     /// The watch of the good containers, once it has begun.
     watch: Option<Watch>,
-    /// True if the run only heals, so that no rollback and no lease slot depend on the watch. The
-    /// soak then ends early when another container dies.
+    /// True if the run only repairs containers, so that no rollback and no lease slot depend on the
+    /// watch. The soak then ends early when another container dies.
     yields_to_fault: bool,
 }
 
 impl Soak {
     /// Prepares to watch the containers that were created or started.
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Soak {
+        // Choose who gets a second chance. If the new `web` has crashed for lack of `db`, and `db`
+        // was created later and is good, `web` may have recovered by now.
         let mut crashed = Vec::new();
         for (key, problem) in applied.failed() {
-            let first = plan.observation.containers_of(&key).filter_map(|c| c.created).min();
-            let has_later = plan.observation.containers.iter().any(|other| {
-                other.created > first && !other.belongs_to(&key) && applied.is_good(&other.key())
+            let first_created =
+                plan.observation.containers_of(&key).filter_map(|c| c.created).min();
+            let has_later_neighbour = plan.observation.containers.iter().any(|other| {
+                other.created > first_created
+                    && !other.belongs_to(&key)
+                    && applied.is_good(&other.key())
             });
-            let is_whole = plan.observation.unproven.contains(&key);
-            if problem.cause == Cause::Restarting && has_later && is_whole {
+            let is_unverified_change = plan.observation.unproven.contains(&key);
+            if problem.cause == Cause::Restarting && has_later_neighbour && is_unverified_change {
                 let subject = subject(scope, plan, applied, &key);
-                let must_end = subject.lifetime == Lifetime::OneShot;
+                let is_one_shot = subject.lifetime == Lifetime::OneShot;
+                // As `EarlierRun`, it does not get its whole timeout once more.
                 crashed.extend(
-                    (!must_end).then_some(Subject { origin: Watched::EarlierRun, ..subject }),
+                    (!is_one_shot).then_some(Subject { origin: Watched::EarlierRun, ..subject }),
                 );
             }
         }
@@ -68,6 +74,7 @@ impl Soak {
         applied: &mut Applied,
     ) -> Resumable<()> {
         let (clients, time) = (scope.cx.clients, scope.service.verify.soak);
+        // Before the soak begins: finish the second poll, and note who is good at this point.
         if self.watch.is_none() {
             watching(clients, &mut self.second_poll, |watch| watch.verify(clients))?;
             applied.verdicts.extend(self.second_poll.verdicts());
@@ -77,6 +84,7 @@ impl Soak {
                 return Ok(());
             }
         }
+        // Begin the soak, or continue it after a wait. With a soak of zero nothing is watched.
         let watch = self.watch.get_or_insert_with(|| {
             let watched = started(plan, applied).into_iter().filter(|_| !time.is_zero());
             Watch::new(clients, watched.map(|key| subject(scope, plan, applied, &key)).collect())
@@ -121,9 +129,11 @@ fn all_go_back(
 
 /// The good compose services whose containers were created or started, and still run.
 fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
-    // A container that was only started again is watched too, since it may crash as before.
+    // A container that was only started again is watched too, since it may crash as before. One
+    // that only `restarts` to rejoin the namespaces of another is not.
     let started =
         applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
+    // `unproven` adds the changes that no run has verified yet, such as those of a killed run.
     let all = started.map(Action::key).chain(plan.observation.unproven.iter().cloned());
     all.filter(|key| applied.is_good(key) && !plan.observation.is_completed(key)).collect()
 }
@@ -141,6 +151,7 @@ pub fn rule_out_outage(
     applied: &mut Applied,
     result: Result<(), Problem>,
 ) -> Result<(), Problem> {
+    // Without this watch, the run has applied nothing that an outage could have spoilt.
     let Some(outage_watch) = applied.outage_watch.take() else { return result };
     let outage = match &result {
         Ok(()) if applied.failed().is_empty() => None,
@@ -159,6 +170,8 @@ pub fn rule_out_outage(
     result.and(Err(outage))
 }
 
+/// Describes a compose service for the watch: its containers, its time limits, and the ports on
+/// which it has to listen.
 fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey) -> Subject {
     let declared = plan.target.effective().service(key);
     let timeout = scope.service.verify.timeout;
