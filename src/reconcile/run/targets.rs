@@ -136,10 +136,12 @@ impl Target {
     /// Fails if the engine does not answer, or a stack does not resolve and has no earlier release.
     pub fn resolve(scope: RunScope<'_>, record: &mut Record) -> Result<Target, Problem> {
         let RunScope { cx, configured: service, .. } = scope;
+        // Adds hints to an error: a compose file has moved, or an `.env` is encrypted.
         let explain =
             |problem| encrypted_env::explain(scope, missing_file::explain(scope, record, problem));
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
+        // `fallen_back` is the error if the commit does not resolve and older models are used.
         stacks.fallen_back = stacks.fallen_back.map(explain);
         let service = &Arc::new(settings::adopt(scope, &stacks, record));
         let scope = scope.with(service);
@@ -148,6 +150,7 @@ impl Target {
         if let Some(problem) = stacks.fallen_back.as_ref().filter(|_| record.projects.is_empty()) {
             return Err(problem.clone());
         }
+        // The working tree needs these to recognise tracked files that containers have written.
         cx.worktree.diff().learn_mounts(scope.name(), stacks.writable(), stacks.inputs());
         cx.worktree.diff().learn_consents(scope.name(), &record.accepted);
         let mut target = Target {
@@ -168,27 +171,31 @@ impl Target {
             clock_problem: None,
             to_be_pulled: BTreeSet::new(),
         };
-        // First come the reasons for which the whole service waits. `read_desired` depends on them,
-        // since it tells the planner whether changes are allowed.
+        // First come the waits of the whole service, which `read_desired` passes to the planner.
         if let Some(part) = target.stacks.unusable() {
             target.waiting.add(Waiter::All, Why::Unusable(part));
         } else if scope.is_beside_build() {
             target.waiting.add(Waiter::All, Why::Build);
         } else if record.order_stage() == Some(&OrderStage::Open) {
+            // A `renew rollback` has been ordered, and has not begun yet.
             target.waiting.add(Waiter::All, Why::Rollback);
         }
         target.check_window(scope, record)?;
+        // A newer commit is still being downloaded, so this one is out of date.
         if cx.clients.awaits_download.get() && target.waiting.of_all().is_none() {
             target.wait_as_a_whole(scope, record, &Why::Download);
         }
         target.read_desired(scope);
         target.exempt_unfinished(scope, record)?;
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
+        // An inner run (a rollback, or healing during a build) leaves this to the run that began
+        // it. `claim` fails if another stack declares the same compose service.
         if !scope.is_inner() {
             cx.claim(service, &target.stacks)?;
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
             takeover::hand_built::note(cx, service, &target.stacks, record)?;
         }
+        // Another version of compose may print an unchanged definition differently.
         respell(cx.clients, record, &target.stacks, &target.desired)?;
         shared_files::review(scope, &target.stacks, &target.desired, record, &mut target.waiting)?;
         encrypted_files::enter(scope, &target.stacks, record, &mut target.desired);
@@ -215,14 +222,15 @@ impl Target {
             let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
             let mut seen = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
             let images = &seen.observed.images;
+            // The id of a mounted image is part of a definition, so a new id means a new target.
             if mounted_images::enter(scope, &mut self.stacks, record, images, &self.to_be_pulled)? {
                 self.read_anew(scope, record)?;
                 continue;
             }
             unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
             if scope.is_rollback() {
-                // A compose service that the failed change has removed comes back, whatever the
-                // setting `heal` says.
+                // A compose service that the failed change has removed (`absent`) comes back
+                // whatever the setting `heal` says, because it counts as a `begun` change.
                 let is_removed =
                     |key: &&ServiceKey| record.last_quarantine(key).is_some_and(|it| it.absent);
                 seen.observed.begun.extend(self.decision.going_back().filter(is_removed).cloned());
@@ -249,8 +257,7 @@ impl Target {
     }
 
     /// Tells the planner what other services declare, so that it does not take their containers for
-    /// orphans. Finding that out is costly, so it happens only if there is a container that this
-    /// service does not declare.
+    /// orphans. That is costly, so it happens only if this service has an undeclared container.
     fn learn_of_orphans(&mut self, scope: RunScope<'_>, observation: &Observation) {
         let has_undeclared = observation.containers.iter().any(|container| {
             let declared = self.effective().known_services.get(&container.project);
@@ -302,6 +309,7 @@ impl Target {
     /// by giving each of the others a wait of its own. For example, a window that closes must not
     /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
     fn exempt_unfinished(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        // Nothing is exempt if the target is unreadable, or the run only heals during a build.
         let why = match self.waiting.of_all() {
             None | Some(Why::Unusable(_)) => return Ok(()),
             Some(Why::Build) if !scope.is_rollback() => return Ok(()),
@@ -321,8 +329,7 @@ impl Target {
         Ok(())
     }
 
-    /// The compose services with an `unfinished` change whose image and definition git still
-    /// declares.
+    /// The compose services with an `unfinished` change to the version that git still declares.
     fn finishing(
         &self,
         scope: RunScope<'_>,
@@ -340,11 +347,13 @@ impl Target {
         Ok(keys)
     }
 
+    /// Derives `desired` from the stacks, and marks the mounts that expose renew's directories.
     fn read_desired(&mut self, scope: RunScope<'_>) {
         self.desired = self.desired_of(scope, &self.stacks);
         exposure::enter(&self.exposures, &mut self.desired);
     }
 
+    /// Reduces `stacks` (git's or the fallback's) to the planner's input.
     fn desired_of(&self, scope: RunScope<'_>, stacks: &Stacks) -> Desired {
         let mut desired = read_desired(stacks, scope.service, scope.top(), &self.waiting.changes());
         desired.directories = Arc::clone(&self.directories);
@@ -377,6 +386,7 @@ impl Target {
             self.fallback = None;
             return Ok(false);
         }
+        // `pinned` has the release's image for each waiting compose service whose tag has moved.
         let mut pinned = self.fallback.as_ref().map(|old| old.pinned.clone()).unwrap_or_default();
         let images = observed.map(|observed| &observed.images);
         fallback::pin_images(scope.cx.clients, record, &waits, images, &mut pinned)?;
@@ -384,6 +394,7 @@ impl Target {
             return Ok(false);
         }
         let stacks = self.stacks.with_recorded(record, &waits, &pinned);
+        // The recorded definitions may have old secrets, which output must hide too.
         stacks.keep_secret(scope.top(), scope.top());
         let desired = self.desired_of(scope, &stacks);
         self.fallback =
@@ -462,8 +473,9 @@ fn unfinished<'r>(
     key: &ServiceKey,
 ) -> Result<Option<&'r ServiceRecord>, Problem> {
     if scope.is_rollback() {
-        let released = record.last_quarantine(key).filter(|entry| !entry.holds());
-        return Ok(released.map(|entry| &entry.target));
+        // An entry of the quarantine no longer `holds` once its version is to be deployed again.
+        let lifted = record.last_quarantine(key).filter(|entry| !entry.holds());
+        return Ok(lifted.map(|entry| &entry.target));
     }
     let Some(attempt) = record.attempt(key).filter(|attempt| !attempt.ended) else {
         return Ok(None);

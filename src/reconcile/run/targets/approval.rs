@@ -33,13 +33,14 @@ pub struct Question {
 
 #[derive(Default, Clone, Copy, PartialEq)]
 enum Stage {
+    /// The run has neither put the question off nor finished its pulls.
     #[default]
     Open,
     /// The question waits for a pull, since only the image tells its version.
     AfterPull,
     /// The pulls are over.
     Due,
-    /// The plan is admitted.
+    /// The plan has passed the approval check, so the answer no longer changes.
     Closed,
 }
 
@@ -52,14 +53,18 @@ impl Question {
         waiting: &mut WaitList,
     ) -> Result<(), Problem> {
         let recorded = &at.observation.record.approvals;
+        // There is nothing to review if no setting asks for approval and none is on record, if the
+        // answer is final, or if the commit does not resolve (`fallen_back`).
         let is_idle = !at.scope.service.asks_approval() && *recorded == Approvals::default();
         if is_idle || self.stage == Stage::Closed || at.stacks.fallen_back.is_some() {
             return Ok(());
         }
-        let found = self.found.insert(at.still_given(recorded));
+        // Start from the earlier approvals that still match what git declares.
+        let approvals = self.found.insert(at.still_given(recorded));
         let actions = at.changes(&at.observation.observed);
-        let mut asking = unapproved(at, &actions, found);
+        let mut asking = unapproved(at, &actions, approvals);
 
+        // Put the question off if this run is still going to pull an image that it is about.
         let may_pull =
             self.stage != Stage::Due && at.scope.kind == RunKind::Sync && !at.is_deferred();
         // A start that needs no pull may happen before the pulls of others, so the question about
@@ -79,19 +84,21 @@ impl Question {
         }
         // An upgrade of compose can change the ID. The ID that was announced before stays valid.
         let ids = at.ids_of(&self.targets);
-        let asked = recorded.request.as_ref().map(|it| &it.id).filter(|id| ids.contains(id));
+        let announced_id = recorded.request.as_ref().map(|it| &it.id).filter(|id| ids.contains(id));
+        // If git lists the ID, and a commit may approve these changes, they are approved.
         let may_commit = in_git::is_allowed(at, &asking);
         let listed = ids.iter().find(|id| at.is_approved_in_git(id));
         if let Some(id) = listed.filter(|_| may_commit) {
             let by = listed_ids::writer_of(at.scope, at.stacks, id);
             let grant =
                 |target| Approved { target, id: id.clone(), by: by.clone(), is_in_git: true };
-            found.grant(self.targets.drain(..).map(grant));
+            approvals.grant(self.targets.drain(..).map(grant));
             return Ok(());
         }
+        // Otherwise make a request, and let the changes wait.
         self.warning = listed.map(|id| in_git::not_allowed(id));
-        let request = found.request.insert(ApprovalRequest {
-            id: asked.unwrap_or(&ids[0]).clone(),
+        let request = approvals.request.insert(ApprovalRequest {
+            id: announced_id.unwrap_or(&ids[0]).clone(),
             changes: asking.iter().map(|change| hide(&at.describe(change))).collect(),
             file: in_git::file_for(at, &asking[0]).filter(|_| may_commit),
         });
@@ -132,9 +139,12 @@ fn unapproved<'a>(
     for action in actions {
         let key = action.key();
         let replaces = predecessors::find(at.scope, at.stacks, record, &key);
+        // Before the first release nothing needs approval, unless the compose service takes over
+        // from another one, as after a rename.
         let is_first_deployment =
             !record.is_release() && (replaces.is_empty() || record.service(&key).is_some());
         let is_given = approvals.of(&key).is_some_and(|given| given.target.is(&at.exact(&key)));
+        // `Never` is a placeholder, since the setting is looked up through the change itself.
         let mut change = Change { action, approval: Approval::Never, replaces };
         change.approval = change.setting_in(at.scope.service);
         if change.approval != Approval::Never && !is_first_deployment && !is_given {

@@ -36,6 +36,8 @@ pub fn review(
     planned: &[Action],
     record: &mut Record,
 ) -> bool {
+    // `request` is an ID that renew has offered, and `given` a consent that a commit has given. A
+    // danger is a refusal. `written` has those for tracked files that were changed on the host.
     let Consent { request, given, .. } = &record.pending.consent;
     let mut written = written_files::dangers(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
@@ -45,28 +47,37 @@ pub fn review(
     // A commit can take back what another has accepted, but not in the middle of that change.
     let is_under_way =
         given.is_some() && record.attempts.values().flatten().any(|(_, it)| !it.ended);
+    // Neither does an inner run (such as a rollback) review anything, nor one whose commit does not
+    // resolve (`fallen_back`).
     if is_idle || is_under_way || scope.is_inner() || target.stacks.fallen_back.is_some() {
         return false;
     }
     let Target { stacks, desired, decision, .. } = target;
     let exempt = decision.going_back().cloned().collect();
     let at = Versions { scope, stacks, desired, observation, exempt };
+    // renew.json decides whether a commit may consent. It must allow `x-renew`, must not limit the
+    // stack's access to the host (`contained`), and must set `approval_by_commit`.
     let host = scope.configured;
-    let has_say = host.host_settings.reads_stacks && host.contained.is_none();
+    let may_offer_id = host.host_settings.reads_stacks && host.contained.is_none();
     let counts = |id: &str| {
-        has_say && host.approval_by_commit && listed_ids::is_listed(stacks, IdList::Accepted, id)
+        may_offer_id
+            && host.approval_by_commit
+            && listed_ids::is_listed(stacks, IdList::Accepted, id)
     };
 
+    // Take out what a commit has accepted earlier, and find what is refused without it.
     let before = record.accepted.clone();
     let Consent { given, n_ended, used, .. } = record.pending.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
     written.retain(|danger| !record.accepted.contains(&danger.fingerprint));
-    let refused = has_say.then(|| acceptable(&at, &record.accepted)).flatten();
+    let refused = may_offer_id.then(|| acceptable(&at, &record.accepted)).flatten();
     let refused = refused.map(|of_plan| [of_plan, written].concat()).unwrap_or_default();
     let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
+    // The earlier consent lasts while git lists its ID, and nothing more is at stake than then.
     let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));
 
     let mut consent = Consent { given, n_ended, used, ..Consent::default() };
+    // For refusals without a consent: accept them if git lists their ID, and else offer that ID.
     if !refused.is_empty() && consent.given.is_none() {
         let id = id_of(scope, record, &stakes);
         if counts(&id) {
@@ -83,9 +94,9 @@ pub fn review(
     record.accepted != before
 }
 
-/// Ends a consent once the `new` record has none of its refusals left. Also renews the ID of an
-/// open request, which depends on the release and so changes if a neighbour's change has gone
-/// ahead.
+/// Updates the consent in the `new` record at the end of a run. A consent ends once none of its
+/// refusals is among the accepted ones any more. An open request gets its ID anew, since that
+/// depends on the release, which changes if another compose service's change has gone ahead.
 pub fn settle(scope: RunScope<'_>, new: &mut Record) {
     if let Some(given) = &mut new.pending.consent.given {
         given.dangers.retain(|it| new.accepted.contains(it));
@@ -123,6 +134,7 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
     if refused.is_empty() {
         return Some(refused);
     }
+    // Only the refusals that a planned change would run into count.
     let changes = at.changes(observed);
     refused.retain(|danger| changes.iter().any(|action| danger.is_caused_by(action)));
 
@@ -142,7 +154,8 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
     refused.iter().all(is_covered).then_some(refused)
 }
 
-/// Returns true if git declares another mount at a `target` path than the release has.
+/// Returns true if git declares another mount than the release has at `target`, a path inside the
+/// container.
 fn is_edited(at: &Versions<'_>, key: &ServiceKey, target: &str) -> bool {
     // The container of a failed first start has no release.
     let Some(past) = at.observation.record.service(key) else { return true };
@@ -170,6 +183,7 @@ fn request_for(
     let all = at.stacks.list.iter();
     let concerned =
         all.clone().filter(|it| refused.iter().any(|danger| danger.project == it.project()));
+    // Suggest a file of a stack that has a refusal, or else of any stack.
     let file = concerned.chain(all).find_map(|stack| listed_ids::file_of(stack, at.scope))?;
     let mut changes = Vec::from_iter(refused.iter().map(Danger::describe));
     changes.iter_mut().for_each(|change| facts.add_to(change));

@@ -23,6 +23,7 @@ pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Ke
     if keys.is_empty() {
         return keys;
     }
+    // `memory` is the planner's view of the record, with hashes that are comparable with git's.
     let memory = stacks.memory(record);
     keys.retain(|key| match (desired.service(key), record.service(key).zip(memory.service(key))) {
         (Some(new), Some((old, remembered))) => {
@@ -35,7 +36,8 @@ pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Ke
     keys
 }
 
-/// Compares the release of a compose service with what git declares, apart from the image.
+/// Compares the release of a compose service (`past`) with what git declares (`new`), apart from
+/// the image. Returns `Values` for a rotation, `Nothing` if they are equal, and else `Other`.
 pub fn of(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -45,9 +47,14 @@ pub fn of(
 ) -> Difference {
     let Some((stack, service)) = declared(&stacks.list, key) else { return Difference::Other };
     let definition = stack.model().definition(service);
+    // The release has two hashes that may stand for git's definition. One allows for another
+    // version of compose, and one for containers that were taken over although they differed from
+    // git.
     let is_redefined = stacks.comparable_hash(key, past) != new.definition
         && past.compared_sha256() != new.definition;
 
+    // Collect the repository's files that hold secrets: those under `secrets:`, and the encrypted
+    // ones that renew decrypts (`opened`). New content in these is only a new value.
     let secrets = definition["secrets"].as_object().into_iter().flatten();
     let secret_files = secrets.filter_map(|(_, it)| it["file"].as_str().map(str::to_owned));
     let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
@@ -60,6 +67,7 @@ pub fn of(
     {
         return Difference::Other;
     }
+    // The secret env file counts only if the setting is to restart everything when it changes.
     let has_new_env = new.policy.env_restart == EnvRestart::All && past.env_sha256 != new.env;
     if is_redefined || has_new_env || past.files != new.files {
         Difference::Values
@@ -76,6 +84,7 @@ fn without_values(definition: &Value) -> Value {
             entries.values_mut().for_each(|value| *value = Value::Null);
         }
     }
+    // Also drop the paths of decrypted files, which belong to the values.
     opened::forget(&mut bare);
     bare
 }

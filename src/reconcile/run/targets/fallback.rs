@@ -54,11 +54,13 @@ pub(super) fn pin_images(
 ) -> Result<(), Problem> {
     pinned.retain(|key, _| waits.get(key).is_some());
     for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
+        // `past` is the recorded version. Skip it if it cannot be judged yet, or is pinned already.
         let is_due = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
         if !is_due || pinned.contains_key(&key) {
             continue;
         }
         let fact = images.and_then(|images| images.get(&past.image));
+        // Does the reference still name the release's image? Ask the engine if it was not observed.
         let is_named = match (fact, Reference::parse(&past.image)) {
             (Some(fact), _) => fact.is(&past.image_id),
             (None, Ok(name)) => {
@@ -81,6 +83,7 @@ impl Fallback {
             for (name, declared) in &mut stack.services {
                 let key = ServiceKey::new(&stack.project, name);
                 if self.waits.get(&key).is_some() && record.service(&key).is_some() {
+                    // `Operator` means that renew does not build the image.
                     declared.policy.builder = Builder::Operator;
                 }
                 if let Some(image) = self.pinned.get(&key) {
@@ -93,7 +96,8 @@ impl Fallback {
     }
 
     /// Replaces the `actions` of waiting compose services by actions that heal or restore the
-    /// current release.
+    /// current release. The `actions` were planned from `declared`, which is git's version, and
+    /// from `memory`, the planner's view of the record (the state file).
     pub fn put_off(
         &self,
         actions: Vec<Action>,
@@ -102,10 +106,12 @@ impl Fallback {
         observation: &Observation,
     ) -> Vec<Action> {
         let mut remembered = self.stacks.memory(&observation.record);
-        // No changed network stops a release from coming back, see `apply::changed_networks`.
+        // Forget the recorded networks, so that no changed network stops a release from coming
+        // back. See `apply::changed_networks`.
         for project in remembered.projects.values_mut() {
             project.topology.retain(|key, _| !is_network(key));
         }
+        // A compose service that merely waits ignores drift, so its running containers stay.
         let mut desired = resting(&self.desired, &self.waits);
         // The current release is healed in whichever directory it was found.
         let places = observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
@@ -114,7 +120,8 @@ impl Fallback {
         }
         let observed = self.mark_foreign(&observation.observed, &observation.record, &mut desired);
         if self.waits.by_service.values().any(Wait::restores) {
-            // Data that the failed target wrote elsewhere stays there, so going back loses nothing.
+            // Accept the refusals (dangers) for moved mounts and volumes. Data that the failed
+            // version wrote elsewhere stays there, so going back loses nothing.
             let found = dangers(&desired, &remembered, &observed).into_iter();
             let moved = found.filter(|danger| {
                 matches!(danger.kind, DangerKind::MountMoved | DangerKind::VolumeMoved)
@@ -139,9 +146,12 @@ impl Fallback {
         actions
     }
 
-    /// Returns `observed` with every unrecorded container of a restored compose service marked as
-    /// foreign, whatever its labels say. Gives `desired` the recorded files, and turns its image
-    /// check off if all containers run the recorded image, which may be gone by now.
+    /// Prepares the planner's input for the restored compose services.
+    ///
+    /// Returns a copy of `observed` in which each of their containers that the record does not list
+    /// is marked as foreign, whatever its labels say, so that it is replaced. In `desired` they get
+    /// the recorded files. Their image check is turned off if all containers run the recorded
+    /// image, which may be gone from the host by now.
     fn mark_foreign(
         &self,
         observed: &Observed,
@@ -187,14 +197,18 @@ fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observatio
     let (key, record) = (action.key(), &observation.record);
     let containers = Vec::from_iter(observation.containers_of(&key));
     let mut mounts = containers.iter().flat_map(|container| &container.mounts);
+    // A container is marked if renew has stopped it as an orphan, in place of removing it.
     let is_marked = |container| observation.stopped_orphans.stage(container).is_some();
+    // After `renew rollback` (a hold), such an orphan of this project may take its place.
     let makes_way = matches!(wait, Wait::Hold(_))
         && observation.containers.iter().any(|it| it.project == key.project && is_marked(it));
     let was_released = record.orphan(&key).is_some() || containers.iter().copied().any(is_marked);
+    // This only concerns a compose service that the release lacks, and that would thus be removed.
     let is_kept = record.service(&key).is_none() && (was_released || makes_way);
     if !is_kept || !mounts.any(|mount| is_anonymous(&mount.name)) {
         return;
     }
+    // If all are stopped already, nothing is left to do. Otherwise plan a removal that only stops.
     if containers.iter().all(|container| observation.stopped_orphans.is_at_rest(container)) {
         action.step = Step::Nothing;
         action.containers.clear();

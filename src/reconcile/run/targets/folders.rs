@@ -19,6 +19,9 @@ pub(super) fn with_former(
     stacks: &Stacks,
     record: &mut Record,
 ) -> Arc<BTreeSet<String>> {
+    // `record.paths` has the repository's paths that the deployed version uses. If a stack's first
+    // compose file is not among them, it may have moved. The folders of all YAML files that are no
+    // longer used then count as former ones.
     let files = stacks.list.iter().filter_map(|stack| stack.spec.files.first()?.to_str());
     if files.into_iter().any(|file| !record.paths.contains(file)) {
         let left = &record.paths - &stacks.paths();

@@ -8,9 +8,12 @@ use crate::decide::plan::{Action, BACK, Gist, ImagePair, Reason, ServiceKey, Ste
 use crate::reconcile::observe::Observation;
 use crate::state::{Record, ServiceRecord};
 
-/// Describes the attempts whose containers exist, and that have no verdict yet.
+/// Makes up an action for each change that has its containers but is not verified yet.
 pub fn actions(target: &Target, record: &Record, observation: &Observation) -> Vec<Action> {
     let mut actions = Vec::new();
+    // `unproven` lists those compose services. An attempt is the note in the `record` (the state
+    // file) that a change has begun. `record` still has the old version, whereas
+    // `observation.record` already shows the new one.
     for key in &observation.unproven {
         let attempt = record.attempt(key).filter(|attempt| !attempt.ended);
         let Some((attempt, new)) = attempt.zip(observation.record.service(key)) else { continue };
@@ -19,8 +22,10 @@ pub fn actions(target: &Target, record: &Record, observation: &Observation) -> V
             let detail = started_by_hand::describe(target, record, &action);
             action.explain(Gist::StartedByHand, detail.to_owned());
         } else if target.restores(key) {
+            // The unverified change was a rollback.
             action.explain(Gist::WentBack, BACK.to_owned());
         } else if attempt.before.is_empty() {
+            // There was no container before the change, so nothing was recreated.
             (action.step, action.reason) = (Step::Start, Reason::Missing);
         }
         actions.push(action);
@@ -28,7 +33,8 @@ pub fn actions(target: &Target, record: &Record, observation: &Observation) -> V
     actions
 }
 
-/// The action that has led from an `old` version to a `new` one.
+/// The action that has led from an `old` version to a `new` one. Its reason is the first difference
+/// found: the image, the secret env file, the mounted files alone, or else the configuration.
 fn between(key: &ServiceKey, old: Option<&ServiceRecord>, new: &ServiceRecord) -> Action {
     let (step, reason) = match old {
         None => (Step::Start, Reason::Missing),

@@ -17,6 +17,7 @@ use crate::text::sanitize::short_id;
 /// Makes the ID for a `subject`. The hash is keyed with what only this host knows, because the
 /// subject may contain passwords and the ID appears in notices.
 pub fn id_for(scope: RunScope<'_>, subject: &str) -> String {
+    // The key is the creation time of the git directory, together with the machine id.
     let created = scope.cx.git.git_dir().metadata().and_then(|it| it.created()).ok();
     let machine = text_or_empty(Path::new("/etc/machine-id"), 64);
     format!("{:.ID_CHARS$}", sha256(&format!("{machine} {}{subject}", json!(created))))
@@ -38,7 +39,8 @@ pub fn file_of(stack: &Stack, scope: RunScope<'_>) -> Option<String> {
     stack.resolved.tracked.contains_key(&file).then_some(file)
 }
 
-/// Names the commit that has written the line with an ID, or else the target.
+/// Names the commit that has written the line with an ID, as in "commit 1a2b3c4 of Ann". If git
+/// cannot tell, it names the commit that is being deployed.
 pub fn writer_of(scope: RunScope<'_>, stacks: &Stacks, id: &str) -> String {
     let (git, target) = (scope.cx.git, &scope.cx.target.id);
     let files: Vec<String> = stacks.list.iter().filter_map(|stack| file_of(stack, scope)).collect();

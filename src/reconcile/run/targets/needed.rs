@@ -15,7 +15,7 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::run::ties::release_needs;
 use crate::stacks::stack::Stacks;
 
-/// Finds the removals that have to wait.
+/// Finds the compose services whose removal has to wait, each with the one that still needs it.
 pub fn removals(
     stacks: &Stacks,
     desired: &Desired,
@@ -24,16 +24,22 @@ pub fn removals(
 ) -> BTreeMap<ServiceKey, Why> {
     let record = &observation.record;
     let mut found = BTreeMap::new();
+    // The candidates are the deployed compose services that git removes and that have no wait yet.
+    // A job that has `completed` is needed by nobody.
     let present = record.services().filter(|(_, past)| past.replicas > 0 && !past.completed);
     let mut removed = Vec::from_iter(present.map(|(key, _)| key));
     removed.retain(|key| decision.follows_git(key) && is_removed(desired, key));
+    // If the whole stack is being taken down (`leaving`), no user remains.
     if removed.is_empty() || desired.leaving.is_some() {
         return found;
     }
+    // Find the compose services that keep their old version: they wait, or their change is refused.
     let mut staying: Keys = record.services().map(|(key, _)| key).collect();
     staying.retain(|key| !decision.follows_git(key));
     let actions = plan(desired, &stacks.memory(record), &observation.observed);
     staying.extend(actions.iter().filter(|it| it.reason == Reason::Refused).map(Action::key));
+    // Of these, only the ones that git changes or removes count as users. Each removed compose
+    // service that a user needs stays too, and so becomes a user itself.
     let mut users = Vec::from_iter(redeclared(stacks, desired, record, &staying));
     while let Some(user) = users.pop() {
         for key in removed.extract_if(.., |key| release_needs(observation, &user, key)) {
@@ -44,6 +50,8 @@ pub fn removals(
     found
 }
 
+/// Returns true if git takes a compose service away: it is scaled to zero, or no stack declares it
+/// any more and the setting is to remove such orphans. Moving to a renamed project does not count.
 fn is_removed(desired: &Desired, key: &ServiceKey) -> bool {
     if let Some(declared) = desired.service(key) {
         return declared.replicas == 0;

@@ -28,7 +28,10 @@ impl NetworkFacts {
     ) -> Result<NetworkFacts, Problem> {
         let mut all = Vec::new();
         for (stack, desired) in stacks.list.iter().zip(&desired.stacks) {
+            // `danger` is the refusal, and `real` the declared network's name in the engine.
             for (danger, real) in find(desired, record) {
+                // Compare git's definition of the network with a different one in the record (the
+                // state file), where each deployed compose service has its own copy.
                 let declared = stack.model().top("networks", key_of(&danger));
                 let own = record.services().filter(|(key, _)| key.project == danger.project);
                 let mut released =
@@ -36,11 +39,14 @@ impl NetworkFacts {
                 let old = released.find(|it| it.is_object() && *it != declared);
                 let mut facts =
                     old.map(|old| format!("; it differs in {}", difference(old, declared)));
+                // Find the containers outside this service that are on the existing network.
                 let name = old.and_then(|old| old["name"].as_str()).unwrap_or(real);
                 let mut guests = clients.engine()?.lasting_containers()?;
                 guests.retain(|it| containers.iter().all(|own| own.id != it.id));
                 let guests = stacks_on(name, &guests);
                 if !guests.is_empty() {
+                    // Under an unchanged name the old network has to be removed, which the engine
+                    // only does once it is empty.
                     let first = if name == real { ", and has to leave it first" } else { "" };
                     *facts.get_or_insert_default() +=
                         &format!("; {guests} would be cut off{first}");
@@ -66,9 +72,12 @@ fn stacks_on(network: &str, containers: &[Container]) -> String {
     Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
 }
 
-/// Finds the change that a rollback has left undone in a network of a compose service.
+/// Finds the refusal for a network of a compose service that a rollback has left different from
+/// git's definition.
 ///
-/// The record alone would not do: it keeps the old definition of a network that somebody has recreated by hand.
+/// The record's definitions alone would not do: they stay old if somebody recreates the network by
+/// hand. So a container must still be on the very network whose id the rollback has noted in
+/// `left_networks`.
 pub fn left_behind(
     desired: &Desired,
     observation: &Observation,

@@ -26,6 +26,7 @@ impl Target {
         record: &Record,
         observation: &mut Observation,
     ) -> Result<(), Problem> {
+        // Once in a run, note how far the rollback of each failed compose service has come.
         if self.released.is_none() {
             self.released =
                 Some(waits::released(scope, record, (&self.stacks, &self.desired), observation)?);
@@ -33,6 +34,8 @@ impl Target {
         for (key, why) in self.waits_for_tools(observation) {
             self.waiting.add(Waiter::ComposeService(key), why);
         }
+        // Both halves of a rename (`db` to `postgres`) wait together. The new name waits while a
+        // backup has stopped the old one, and the old name stays for every wait of the new one.
         let renames = predecessors::renames(scope, &self.stacks, record);
         for (old, new) in &renames {
             if observation.observed.suspended_by(old) == Some(StopTool::Backup) {
@@ -42,7 +45,7 @@ impl Target {
             self.waiting.pass_on(new, old);
         }
 
-        // Nobody is asked to approve an image that has failed.
+        // Nobody is asked to approve an image that has failed, so hide such images first.
         let decision = self.decision_for(scope, record, observation);
         let failed = decision.deferred_images().filter(|(_, why)| why.is_failure());
         let images = &mut observation.observed.images;
@@ -50,13 +53,16 @@ impl Target {
         let exempt = self.exempt(scope, record, &decision)?;
         let Target { stacks, desired, question, waiting, .. } = self;
         let at = Versions { scope, stacks, desired, observation, exempt };
+        // Add the waits for approval.
         question.review(&at, waiting)?;
         for (waiter, why) in start_outage::waits(&at)? {
             waiting.add(waiter, why);
         }
+        // Wherever only a new image waits, show the planner the image of the release.
         let all = self.all_waits(scope, record, Some(observation));
         unpulled::keep_released(scope, record, all.images(), &mut observation.observed.images)?;
 
+        // With all other waits known, keep the removed compose services that an old version needs.
         let decision = self.decision_for(scope, record, observation);
         for (key, why) in needed::removals(&self.stacks, &self.desired, &decision, observation) {
             // If the removal is half of a rename, the new name waits too, or both would run.
@@ -82,8 +88,9 @@ impl Target {
         tied::to_missing_images(&at, is_missing)
     }
 
-    /// The waits of the run and of the record. Before anything is `seen`, every compose service
-    /// that might be quarantined waits.
+    /// The waits that this run has found, together with those that follow from the record (the
+    /// state file). Before anything is `seen`, every compose service with a failed version on
+    /// record waits, since only its image can tell whether git still asks for that version.
     pub(super) fn all_waits(
         &self,
         scope: RunScope<'_>,
@@ -97,7 +104,7 @@ impl Target {
         all
     }
 
-    /// The waits of a record alone.
+    /// The waits that follow from a record alone, such as a hold after `renew rollback`.
     pub fn waits_in(
         &self,
         scope: RunScope<'_>,
@@ -109,11 +116,13 @@ impl Target {
         waits::from_record(scope, record, (&self.stacks, &self.desired), &released, images)
     }
 
+    /// Which version each compose service is to run, given the waits that are known so far.
     fn decision_for(&self, scope: RunScope<'_>, record: &Record, seen: &Observation) -> Decision {
         Decision::before_plan(&self.all_waits(scope, record, Some(seen)), &seen.observed)
     }
 
-    /// The compose services that go back, or finish what has begun, and so wait for nothing else.
+    /// The compose services that get no further wait, such as for approval: those that go back to
+    /// the release, and those that return to a new version because their rollback has failed too.
     fn exempt(
         &self,
         scope: RunScope<'_>,
@@ -127,13 +136,15 @@ impl Target {
         Ok(exempt)
     }
 
-    /// Adds the compose services that never got a new image, because a dependency has failed with it: as
-    /// `web` does if its `migrate` fails.
+    /// Adds waits for the compose services that depend on a failed one and have to keep their image
+    /// for that reason. If `migrate` has failed with the new image of the application, `web` must
+    /// not start with it either.
     fn add_dependents_of_failures(&self, waits: &mut WaitList, seen: &Observation) {
         let decision = Decision::before_plan(waits, &seen.observed);
         for (failed, _) in decision.failures() {
             let Some(old) = seen.record.service(failed) else { continue };
-            // A one-shot that runs again on its old image prepares the way for no new one.
+            // The failed one is a one-shot job that now runs again on its old image. That prepares
+            // the data for no new version of any dependent, whichever image the dependent uses.
             let migrates_for_old = old.completed && decision.follows_git(failed);
             for (key, past) in seen.record.services().filter(|(key, _)| decision.follows_git(key)) {
                 let shares_image = past.image_id == old.image_id && past.image == old.image;
@@ -142,6 +153,8 @@ impl Target {
                 {
                     continue;
                 }
+                // If git has changed the reference (`web:1` to `web:2`), the whole change waits
+                // behind such a job. Otherwise only the image does.
                 let is_bumped = self.desired.service(&key).is_some_and(|it| it.image != past.image);
                 let waiter = if migrates_for_old && is_bumped {
                     Waiter::ComposeService
@@ -171,6 +184,7 @@ impl Target {
                 let changing = self.changing_around(observation, &key);
                 waiting.extend(changing.into_iter().map(|other| (other, why.clone())));
             }
+            // The stopped compose service itself waits if git changes its mounted files.
             let files = self.desired.service(&key).zip(record.service(&key));
             if files.is_some_and(|(declared, past)| declared.files != past.files) {
                 waiting.insert(key, why);
@@ -184,12 +198,14 @@ impl Target {
     fn changing_around(&self, observation: &Observation, key: &ServiceKey) -> Vec<ServiceKey> {
         let (desired, memory) = (&self.desired, self.stacks.memory(&observation.record));
         let mut parents = ties(desired).remove(key).unwrap_or_default();
+        // A tie that only passes restarts on does not make a parent.
         parents.retain(|(shared, _)| *shared != Shared::Restarts);
         let mut changing = Vec::new();
         for action in plan(desired, &memory, &observation.observed) {
             let other = action.key();
             let is_parent = parents.iter().any(|(_, parent)| *parent == other);
-            // A missing container comes back as recorded.
+            // Replacing a missing container is only healing, but it counts here too, so that the
+            // container comes back as recorded and not from git.
             let is_missing = action.makes() && memory.service(&other).is_some();
             if (is_missing || is_change(&action, desired, &memory))
                 && (is_parent || self.dependencies_of(&other).contains(key))

@@ -31,12 +31,14 @@ struct Newcomer<'a> {
     key: &'a ServiceKey,
     image: String,
     definition: &'a Value,
+    /// The volumes and host paths that it can write.
     data: Vec<Data>,
     /// The names of its service: the present one, and that of the folder which it was moved from.
     homes: Vec<String>,
 }
 
-/// Lists the predecessors of a compose service. Reads other records only for a new one.
+/// Lists the predecessors of a compose service. If it has a record, that is the only one. For a new
+/// one, the records of all services are searched, and then the list of removed compose services.
 pub fn find(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -56,15 +58,18 @@ pub fn find(
         homes: moved.map(|from| name_of(&from.folder)).chain([scope.name().to_owned()]).collect(),
     };
 
+    // Search the compose services on record, in other services and in this one.
     let mut found = Vec::new();
     let state = &scope.cx.state;
     let others = state.recorded().into_iter().filter(|name| name != scope.name());
     let others = others.filter_map(|name| Some((state.record(&name).ok()?, name)));
     for (record, service) in others.chain([(record.clone(), scope.name().to_owned())]) {
+        // The whole service is no longer configured, or is being taken down.
         let is_gone = scope.cx.config.service(&service).is_none_or(|owner| owner.is_leaving());
         for (key, past) in record.services() {
             let has_left = is_gone || service == scope.name() && !stacks.declares_in(&key);
-            // Another program beside one that stays, such as a backup tool, is no version of it.
+            // One that stays counts only if the newcomer opens its data with an image of the same
+            // name. Another program beside it, such as a backup tool, is no version of it.
             if has_left && new.succeeds(&service, &key, past)
                 || new.opens_data_of(past) && new.is_like(past)
             {
@@ -93,8 +98,9 @@ pub fn find(
     found
 }
 
-/// Lists the old and the new name of each compose service that git renames within its project. Neither half
-/// of that may happen while the other waits.
+/// Lists the old and the new name of each compose service that git renames within its project.
+/// Neither the removal of the old name nor the start of the new one may happen while the other
+/// waits.
 pub fn renames(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -119,7 +125,9 @@ pub fn data_of(past: &ServiceRecord) -> Vec<Data> {
 }
 
 impl Newcomer<'_> {
-    /// Returns true if it takes the data or the place of a compose service that has left a `service`.
+    /// Returns true if the newcomer succeeds a compose service that has left a `service`. It does
+    /// if it opens the same data. Within its own service (see `homes`), it is enough to have the
+    /// same name, an image of the same name, or a common claim, such as a published port.
     fn succeeds(&self, service: &str, key: &ServiceKey, past: &ServiceRecord) -> bool {
         let takes_place = key.service == self.key.service
             || self.is_like(past)
@@ -127,6 +135,7 @@ impl Newcomer<'_> {
         self.opens_data_of(past) || takes_place && self.homes.iter().any(|home| home == service)
     }
 
+    /// Returns true if the newcomer can write data that `past` could write.
     fn opens_data_of(&self, past: &ServiceRecord) -> bool {
         data_of(past).iter().any(|theirs| self.data.iter().any(|own| own.overlaps(theirs)))
     }

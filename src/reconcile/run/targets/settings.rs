@@ -13,7 +13,8 @@ use crate::stacks::stack::settings::{hint_for_name, problem_of};
 use crate::state::Record;
 use crate::state::record::settings::StackSettings;
 
-/// The service under the settings of its last run.
+/// The service's entry in renew.json, combined with the `x-renew` settings that its last run has
+/// put into the record (the state file).
 pub fn recorded(scope: RunScope<'_>, record: &Record) -> Service {
     let StackSettings { latest, released } = &record.settings;
     let mut service = scope.configured.with_settings(latest);
@@ -31,10 +32,12 @@ pub fn recorded(scope: RunScope<'_>, record: &Record) -> Service {
 /// Enters the settings that hold from now on into the record, and returns the service under them.
 pub(super) fn adopt(scope: RunScope<'_>, stacks: &Stacks, record: &mut Record) -> Service {
     let declared = stacks.settings.as_ref().map(|it| &it.blocks);
+    // Without a hold, git's settings apply. If they cannot be read, the last known ones stay.
     if record.hold.is_none() {
         record.settings.latest = declared.unwrap_or(&record.settings.latest).clone();
         return recorded(scope, record);
     }
+    // The service is held after `renew rollback`, so the settings of its release apply.
     record.settings.latest.clone_from(&record.settings.released);
     let mut service = recorded(scope, record);
     // The safeguards in git count too, since the commit that is taken back may be the one that
@@ -52,7 +55,8 @@ pub fn warnings(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
     shown.flat_map(|it| &it.warnings).map(|it| problem_of(it, Cause::NoEffect)).collect()
 }
 
-/// Warns of the names under `per_service` in the service's own entry that guard nothing.
+/// Warns of the names under `per_service` in the service's entry of renew.json that no compose file
+/// declares. Settings under such a name apply to nothing.
 pub fn misspelt_names(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
     let mut warnings = Vec::new();
     if scope.cx.config.acknowledges(Some(scope.service), &Cause::NoEffect) {
@@ -67,15 +71,18 @@ pub fn misspelt_names(scope: RunScope<'_>, stacks: &Stacks) -> Vec<Problem> {
     warnings
 }
 
-/// Says that no stack of a service has a name that is under its `per_service`.
+/// The message for a name under `per_service` that is in no compose file.
 pub fn unknown_name(name: &str) -> String {
     format!("per_service has {name}, which is in no compose file")
 }
 
-/// Says which snapshot is taken although git no longer asks for it.
+/// Tells the operator of a snapshot that this change still takes, because the release asked for it,
+/// although git no longer does. Returns `None` if there is no such snapshot.
 pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let StackSettings { latest, released } = &record.settings;
     let declared = (latest != released).then(|| scope.configured.with_settings(latest))?;
+    // `scope.service` has the settings in effect, and `declared` only git's. Name a dropped entry
+    // of `snapshot`, or else the dropped snapshot of all data.
     let all = (scope.service.snapshots_all_data() && !declared.snapshots_all_data())
         .then_some("all data");
     let mut entries = scope.service.snapshot.data.iter().map(String::as_str);

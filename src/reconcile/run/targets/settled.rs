@@ -35,15 +35,20 @@ pub fn observe(
     if scope.is_preview() {
         return Ok(target.observe(scope, record, &[].into())?);
     }
+    // `round` has the facts that this run shares with the others.
     let sharing = &scope.cx.clients.round;
+    // A fault that the engine has reported so far is covered by the observation that follows.
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
     let is_shared = sharing.engine_poll().is_some();
     let observation = target.observe(scope, record, &[].into());
     sharing.end_engine_poll();
     let observation = observation?;
+    // A step has found the shared facts insufficient, for example because it had to start git.
     if let Some(needed) = sharing.needed() {
         return Err(Halt::Repeat(needed));
     }
+    // What is known about the repository comes from another pass (`Shared`), from reading it with a
+    // recent answer of the remote (`Local`), or from asking the remote (`Own`).
     let freshness = sharing.freshness.get();
     if (is_shared || freshness != Freshness::Own) && !has_work(scope, target, &observation)? {
         if freshness == Freshness::Shared && needs_git(target) {
@@ -51,6 +56,8 @@ pub fn observe(
         }
         return Ok(observation);
     }
+    // The run may change something. Later runs must not use an earlier poll, and this one replaces
+    // whatever shared facts it has used.
     sharing.expect_change();
     if freshness != Freshness::Own {
         return Err(Halt::Repeat(Freshness::Own));
@@ -65,21 +72,30 @@ fn has_work(
     observation: &Observation,
 ) -> Result<bool, Problem> {
     let actions = target.actions(observation);
+    // The files that may move into the working tree, apart from those already kept back on purpose.
     let moving = target.moving().except(stack_files::kept_by_last_run(target, &observation.record));
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
+        // A container would get a secret that is still encrypted.
         || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty())
+        // A change has yet to be verified.
         || !observation.unproven.is_empty()
+        // A container that git has dropped, and that is to be stopped, runs.
         || observation.containers.iter().any(|it| observation.stopped_orphans.is_up(it))
+        // A rollback has yet to be checked, or to restore data.
         || observation.record.awaits_way_back()
+        // An old container that was renamed to make way for its successor is still there.
         || observation.containers.iter().any(|container| Outgoing::of(container).is_some())
+        // A build may have left temporary image names behind.
         || !observation.record.images.private.is_empty()
         || !tags::moves(scope, target, observation, &[])?.is_empty()
+        // A compose file that was kept back has moved since.
         || stack_files::is_torn_apart(scope, target, &observation.record)?
         || !started_by_hand::find(scope.cx.clients, target, observation)?.is_empty()
-        // A host that keeps a slot of the lease needs the newest commit: an older one would look
-        // like a revert.
+        // A host that keeps a slot of the lease (which limits how many hosts change at once) needs
+        // the newest commit: an older one would look like a revert.
         || scope.service.lease.is_some() && leases::path(&scope.cx.state, scope.name()).exists()
+        // A file that may move is not yet as the target commit has it.
         || moving != Moving::Nothing && target.unmoved(scope)?.0.iter().any(|path| moving.includes(path)))
 }
 
@@ -98,6 +114,8 @@ pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
     let is_rearranged = is_for(DangerKind::MountMoved) || is_for(DangerKind::Network);
     action.reason == Reason::Refused
         && record.service(&action.key()).is_some_and(|past| {
+            // Another directory always counts. Other mounts or networks count only if no image is
+            // running, so that there is something to heal.
             past.elsewhere.is_some()
                 || (is_rearranged || !past.mounted_otherwise.is_empty())
                     && action.image.running.is_none()

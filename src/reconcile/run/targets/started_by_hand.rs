@@ -27,12 +27,15 @@ use crate::state::record::pending::PendingChange;
 use crate::state::{Attempt, Record};
 use crate::sys::sha256::sha256;
 
-/// The label that sets the recorded definition of a container that somebody made apart from all in git.
+/// A label that is added to the recorded definition of a hotfix, so that this definition differs
+/// from every one in git.
 const MADE_BY_HAND: &str = "renew.made-by-hand";
 
 /// Lists the compose services that were started by hand on a new version, or whose hotfix crashes.
-/// Those under a quarantine or a hold (after `renew rollback`) are left out, since these undo such
-/// a change.
+///
+/// Left out are those whose new version has already failed, and those that are held on their
+/// release (the last verified version) after `renew rollback`. renew undoes a start by hand for
+/// these.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -48,7 +51,10 @@ pub fn find(
         if has_failed || target.restores(&key) || record.attempt(&key).is_some() {
             continue;
         }
+        // `pending` has the changes that the last run left undone.
         let is_by_hand = match record.pending.of(&key) {
+            // A rollback keeps the container of a failed one-shot job. It has the new version, but
+            // no person has started it.
             Some(change) if !observation.ids_of(&key).is_disjoint(&change.left_by_rollback) => {
                 false
             }
@@ -66,15 +72,18 @@ pub fn find(
     Ok(found)
 }
 
-/// Returns true if containers that are not those of the release have git's image and definition,
-/// and the release differs from git. With the setting `approval`, a new image alone is enough: no
-/// later change may bring that image in unnoticed.
+/// Returns true if somebody has replaced all containers of the release by ones with the new version
+/// that git declares. With the setting `approval`, git's new image alone is enough, even under the
+/// old definition: no later change may bring that image in unnoticed.
 fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceKey) -> bool {
     let Observation { record, observed, .. } = observation;
     let Some((past, declared)) = record.service(key).zip(target.desired.service(key)) else {
         return false;
     };
+    // A one-shot job with a failure on record may still have the container of that failure.
     let may_be_left_by_rollback = past.completed && record.last_quarantine(key).is_some();
+    // Also out of the question: a container of the release still exists, or renew only observes
+    // this compose service.
     if !observation.ids_of(key).is_disjoint(&past.containers)
         || may_be_left_by_rollback
         || declared.policy.changes == Changes::Observed
@@ -92,12 +101,15 @@ fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceK
         return false;
     }
     observation.facts_of(key).all(|container| {
+        // The container was made from git's present definition (`Declared`), from the recorded one
+        // (`Known`), or from neither (`Foreign`).
         let is_new_version = match container.definition {
             Definition::Declared => is_redefined || has_new_image,
             Definition::Known => has_new_image && !is_redefined || skips_approval,
             Definition::Foreign => false,
         };
-        // The tag may have moved on since, to an image that waits.
+        // It must run the image that the reference names. If only the definition is new, the
+        // release's image will do too: the tag may have moved on since, to an image that waits.
         let has_image = image.is(&container.image_id)
             || container.definition == Definition::Declared
                 && is_redefined
@@ -117,6 +129,7 @@ fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -
     let Some(declared) = target.desired.service(key) else { return false };
     let is_new_version = |container: &ContainerFact| {
         let Some(past) = observation.record.service(key) else {
+            // Git adds this compose service and renew has held it back, so any container is new.
             return observation.record.awaits_first_start(key);
         };
         let has_other_image = *has_new_image && container.image_id != past.image_id;
@@ -129,6 +142,8 @@ fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -
         && containers.all(|it| it.state != ContainerState::Absent && is_new_version(it))
 }
 
+/// Returns true if a waiting compose service has only hotfix containers, and one of them has
+/// crashed or keeps restarting.
 fn has_crashing_hotfix(
     clients: &Clients<'_>,
     target: &Target,
@@ -139,6 +154,7 @@ fn has_crashing_hotfix(
     if !is_hotfix || target.follows_git(key) || observation.record.service(key).is_none() {
         return Ok(false);
     }
+    // A clean exit, a stop by a signal and a power cut (`ORPHANED`) are no crashes.
     let has_crashed = observation.facts_of(key).any(|it| match it.state {
         ContainerState::Exited(code) => ![0, KILLED, TERMINATED, ORPHANED].contains(&code),
         _ => false,
@@ -147,7 +163,9 @@ fn has_crashing_hotfix(
         || observation.looping(clients, &target.service)?.iter().any(|it| it.belongs_to(key)))
 }
 
-/// The attempt that has led to the present containers of a compose service.
+/// Makes the attempt that renew would have stored if it had created the present containers of a
+/// compose service itself. `unmoved` has the files of the working tree that are not yet as the
+/// target commit has them. Returns `None` if there is no container, or no version to describe.
 pub fn attempt(
     target: &Target,
     observation: &Observation,
@@ -157,6 +175,8 @@ pub fn attempt(
     let past = observation.record.service(key);
     let container = observation.containers_of(key).next()?;
     let definition = observation.facts_of(key).next()?.definition;
+    // The goal is the version that has been started: git's if the container has git's definition or
+    // there is no release, and else the release's, which is corrected below.
     let mut goal = match past.filter(|_| definition != Definition::Declared) {
         Some(past) => past.clone(),
         None => {
@@ -169,16 +189,19 @@ pub fn attempt(
     if let (Some(past), None) = (past, observation.record.pending.of(key)) {
         goal.files.clone_from(&past.files);
     }
-    // No commit has this definition, so it counts as drift once the image is judged.
+    // No commit has a hotfix's definition. The label makes it differ from git, so that it counts as
+    // drift once its image has been verified.
     if definition == Definition::Foreign {
         goal.definition["service"]["labels"][MADE_BY_HAND] = "true".into();
         goal.definition_sha256 = sha256(&goal.definition.to_string());
     }
-    // The engine lists an id once the reference names another image.
+    // Take the reference from the container, unless the engine lists an id in its place. It does so
+    // once the reference names another image.
     if !container.image_ref.starts_with("sha256:") {
         goal.image.clone_from(&container.image_ref);
     }
     goal.image_digests.clear();
+    // Compose's config hashes let later runs recognise these containers as having this definition.
     goal.labels = observation
         .containers_of(key)
         .filter_map(|container| container.config_hash.clone())
@@ -187,13 +210,14 @@ pub fn attempt(
         goal,
         before: past.map(|past| past.containers.clone()).unwrap_or_default(),
         began: container.created,
+        // This does not count as an interrupted try.
         excused: true,
         by_hand: true,
         ..Attempt::default()
     })
 }
 
-/// Says how a change by hand has come about.
+/// Says, for the history and the notice, under which circumstances a version was started by hand.
 pub fn describe(target: &Target, record: &Record, action: &Action) -> &'static str {
     let key = action.key();
     if record.pending.of(&key).is_some() {

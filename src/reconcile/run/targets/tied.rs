@@ -23,28 +23,32 @@ use crate::reconcile::run::ties;
 use crate::stacks::stack::declared;
 use crate::state::ServiceRecord;
 
-/// Lists the changes that are `asking` for approval, and those of `all` changes that wait with
-/// them.
+/// Lists what has to wait for an approval: the changes that are `asking` for it, and those among
+/// `all` planned changes that are tied to them. Each waits as a whole, or only with its new image.
 pub fn to_approval(
     at: &Versions<'_>,
     asking: &[Change<'_>],
     all: &[Action],
 ) -> Result<Vec<Waiter>, Problem> {
     let record = &at.observation.record;
-    // A stack under a new name starts as a whole or not at all.
+    // Without a release (a verified deployment), approval is only asked of a stack that succeeds
+    // another, as after a rename. That starts as a whole or not at all.
     if !record.is_release() {
         return Ok(all.iter().map(Action::key).map(Waiter::ComposeService).collect());
     }
     let changes = collect(at, all)?;
     let mut roots = Keys::new();
+    // The changes that wait as a whole, and not just with the image of a moved tag.
     let mut in_git = Keys::new();
     for Change { action, approval, replaces } in asking {
         let key = action.key();
-        // An old name runs on until the new one may take its place.
+        // If git renames `db` to `postgres`, the removal of `db` waits until `postgres` may start.
         let old_names = replaces.iter().map(|old| old.key.clone());
         in_git.extend(
             old_names.filter(|old| record.service(old).is_some() && !at.stacks.declares_in(old)),
         );
+        // For a moved tag only the image waits, unless every change needs approval and there is
+        // another one beside the image.
         if !changes.moved_tags.contains(&key)
             || *approval == Approval::Always && changes.beside_images.contains(&key)
         {
@@ -55,8 +59,8 @@ pub fn to_approval(
     Ok(changes.waiters(&roots, &in_git))
 }
 
-/// Lists what waits with the changes whose image `is_missing`. Those changes are blocked by their
-/// failed pull already, so mostly they need no wait themselves.
+/// Lists the waits of the changes that are tied to one whose image `is_missing` because its pull
+/// has failed. Such a root is blocked already, so mostly it needs no wait itself.
 pub fn to_missing_images(
     at: &Versions<'_>,
     is_missing: impl Fn(&Action) -> bool,
@@ -69,18 +73,24 @@ pub fn to_missing_images(
         return Ok(waits);
     }
     let changes = collect(at, &all)?;
+    // The compose services whose only change is a moved tag.
     let only_moved = &changes.moved_tags - &changes.beside_images;
-    // The other changes of a root whose tag has moved could still go ahead.
+    // These get no wait as a whole, since they cannot go ahead anyway: the roots, and those that
+    // are only recreated because another container is. The exception is a root with both a moved
+    // tag and other changes, which could still go ahead on its old image.
     let stuck = &(&roots - &(&changes.moved_tags - &only_moved)) | &changes.dependents;
     for root in &roots {
-        // A blocked change would count as a failure of the rollback.
+        // `MissingImage` marks a change as blocked, which would count as a failure of a rollback.
         let why = match at.scope.is_rollback() {
             true => Why::Rollback,
             false => Why::MissingImage(root.service.clone()),
         };
+        // Take one root at a time, so that each wait names its cause. The second argument has the
+        // root only if it is no moved tag, and so has to wait as a whole.
         let alone = Keys::from([root.clone()]);
         for waiter in changes.waiters(&alone, &(&alone - &changes.moved_tags)) {
             let waiter = match waiter {
+                // Its image is missing, so there is none to hold back.
                 Waiter::ImageOf(key) if roots.contains(&key) => continue,
                 Waiter::ComposeService(key) if stuck.contains(&key) => continue,
                 Waiter::ComposeService(key) if only_moved.contains(&key) => Waiter::ImageOf(key),
@@ -92,6 +102,7 @@ pub fn to_missing_images(
     Ok(waits)
 }
 
+/// Sorts `all` changes into the groups by which `TiedChanges` decides what waits together.
 fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
     let record = &at.observation.record;
     let moved_tags = moved_tags(at, all)?;
@@ -104,8 +115,8 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
     for action in all {
         let key = action.key();
         let declared = at.desired.service(&key);
-        // A change that no run has noted yet counts as later than every noted one, whatever the
-        // clock says.
+        // Find out since when the change has been waiting. One that no run has noted yet counts as
+        // later than every noted one, whatever the clock says.
         let target = record.pending.target_of(&key, declared, DateTime::<Utc>::MAX_UTC);
         if at.has_new_image(action) {
             changes.new_images.insert(key.clone());
@@ -113,14 +124,18 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
         if action.makes() && record.service(&key).is_none() {
             changes.added.insert(key.clone());
         }
+        // It is only recreated because a container that it is bound to is replaced.
         if action.reason == Reason::Dependent {
             changes.dependents.insert(key.clone());
         }
+        // A bump is a new image that is no moved tag, such as `db:16` to `db:17`.
         let is_bumped = changes.new_images.contains(&key) && !changes.moved_tags.contains(&key);
         let difference = match record.service(&key).zip(declared) {
             Some((past, new)) if !is_bumped => difference::of(at.scope, at.stacks, &key, past, new),
             _ => Difference::Other,
         };
+        // A rotation only gives new values to existing variables or secrets. If it came after the
+        // change that waits, it may go ahead.
         if difference == Difference::Values {
             changes.rotations.insert(key.clone(), target.since);
         }
@@ -131,7 +146,8 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
     Ok(changes)
 }
 
-/// The compose services that would get a new image under their old reference, and could keep theirs.
+/// The compose services that would get a new image under their old reference, and could keep their
+/// old image: it is not built here, and is still on the host.
 fn moved_tags(at: &Versions<'_>, all: &[Action]) -> Result<Keys, Problem> {
     let mut keys = Keys::new();
     for key in all.iter().filter(|action| at.has_new_image(action)).map(Action::key) {
@@ -147,12 +163,15 @@ fn moved_tags(at: &Versions<'_>, all: &[Action]) -> Result<Keys, Problem> {
     Ok(keys)
 }
 
-/// The compose services that would change even if the `moved_tags` had stayed, or have begun to.
+/// The compose services that have a change beside a moved tag. They are found by planning again as
+/// if the `moved_tags` had stayed on the images of the release.
 fn beside_images(at: &Versions<'_>, moved_tags: &Keys) -> Result<Keys, Problem> {
     let mut observed = at.observation.observed.clone();
     keep_released(at.scope, &at.observation.record, moved_tags, &mut observed.images)?;
     let mut actions = at.changes(&observed);
     actions.retain(|action| at.follows_git(action) || action.reason == Reason::Dependent);
+    // The planner does not see a change whose containers exist already, because it has failed or is
+    // not verified yet (`unproven`).
     let failed = moved_tags.iter().filter(|key| has_failed_on_old_image(at, key));
     let begun = at.observation.unproven.iter().chain(failed).cloned();
     Ok(actions.iter().map(Action::key).chain(begun).collect())
@@ -172,7 +191,7 @@ fn has_failed_on_old_image(at: &Versions<'_>, key: &ServiceKey) -> bool {
     })
 }
 
-/// Finds the ties between `all` changes.
+/// Finds the ties between `all` changes, from the old and the new version of each compose service.
 fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
     let keys: Vec<ServiceKey> = all.iter().map(Action::key).collect();
     let mut versions = Vec::new();
@@ -184,6 +203,7 @@ fn describe(at: &Versions<'_>, all: &[Action]) -> ChangedServices {
             new.definition = stack.model().definition(service);
             new.image = declared.image.clone();
             new.files = declared.files.clone();
+            // An image that has yet to be pulled has no id, so its reference stands in for one.
             let here = image.local_id.filter(|_| image.registry != Registry::Newer);
             new.image_id = here.unwrap_or(declared.image.clone());
         }

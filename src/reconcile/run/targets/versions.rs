@@ -31,7 +31,8 @@ use crate::state::ServiceRecord;
 use crate::state::record::approvals::{Approvals, ExactTarget};
 use crate::sys::sha256::sha256;
 
-/// A target beside what runs.
+/// What git declares (`stacks`, and `desired` in the planner's terms) together with what runs
+/// (`observation`), for comparing the two.
 pub struct Versions<'a> {
     pub scope: RunScope<'a>,
     pub stacks: &'a Stacks,
@@ -81,6 +82,7 @@ impl Versions<'_> {
         given.retain(|it| !it.is_in_git || self.is_approved_in_git(&it.id));
         given.retain_mut(|approved| {
             let now = self.exact(&approved.target.key);
+            // If only an upgrade of compose has changed the hash, the approval gets the new hash.
             let mut spellings = self.spellings(std::slice::from_ref(&now)).into_iter().flatten();
             if spellings.any(|it| it.sha256 == approved.target.sha256) {
                 approved.target.sha256.clone_from(&now.sha256);
@@ -89,7 +91,8 @@ impl Versions<'_> {
                 approved.target.image.extend(now.image);
                 return true;
             }
-            // The approved image may be in a registry that fails for now.
+            // The image does not match, but that proves nothing while its registry fails or the new
+            // image is held back (`kept`). The approval then stays if all else is the same.
             let is_unsure = |fact: ImageFact| {
                 matches!(fact.registry, Registry::Unknown(_)) || fact.kept.contains_key(&now.key)
             };
@@ -99,8 +102,10 @@ impl Versions<'_> {
         Approvals { given, ..Approvals::default() }
     }
 
-    /// The actions that would do more than heal, with those that follow from them, as if an update
-    /// window were open.
+    /// Plans the actions that would do more than heal, as if an update window were open and nothing
+    /// were refused. They include the containers that are only recreated along with another
+    /// (`Dependent`). Compose services that are `exempt`, or whose mode is not `Apply`, are left
+    /// out.
     pub fn changes(&self, observed: &Observed) -> Vec<Action> {
         let service = self.scope.service;
         let allowed = read_desired(self.stacks, service, self.scope.top(), &Changes::Allowed);
@@ -118,8 +123,9 @@ impl Versions<'_> {
         actions
     }
 
-    /// Returns true unless an action only heals. A container that is made for healing would get the
-    /// definition and files that git has by now, so that counts too.
+    /// Returns true if an action brings something new from git, and does not only heal. A container
+    /// that is made for healing would get the definition and files that git has by now, so it
+    /// counts if those differ from the recorded ones.
     pub fn follows_git(&self, action: &Action) -> bool {
         let key = action.key();
         let memory = self.stacks.memory(&self.observation.record);
@@ -136,10 +142,14 @@ impl Versions<'_> {
         past.map_or(action.makes(), |past| self.replaces_image(action, past))
     }
 
+    /// Returns true if an action creates a container from another image than the `past` version
+    /// has.
     fn replaces_image(&self, action: &Action, past: &ServiceRecord) -> bool {
         let Some((declared, image)) = self.image(&action.key()).filter(|_| action.makes()) else {
             return false;
         };
+        // Compare the best that is known of the new image: the result of its build, the local image
+        // if no pull is due, the digest that the registry reports (`meant`), or its reference.
         match (image.build_for(declared), &image.meant) {
             (Some(build), _) => build.image_id.as_ref() != Some(&past.image_id),
             (None, _) if image.local_id.is_some() && !action.pull => !image.is(&past.image_id),
@@ -155,22 +165,24 @@ impl Versions<'_> {
         Some((declared, fact.into_owned()))
     }
 
-    /// Returns true if the setting of a change asks for a person.
+    /// Returns true if a change needs a person's approval under its `approval` setting.
     pub fn needs_approval(&self, Change { action, approval, replaces }: &Change<'_>) -> bool {
         let mut replaced = replaces.iter().filter(|old| self.replaces_image(action, &old.version));
         match approval {
             Approval::Never => false,
             Approval::Major => replaced.any(|old| self.may_be_major(action, old)),
-            // A stack that only has another name is no change.
+            // A stack without a release of its own may just have been renamed, which is no change.
+            // It needs approval only for another image than its predecessor had.
             _ if !self.observation.record.is_release() => replaced.next().is_some(),
             Approval::Images => self.has_new_image(action),
             Approval::Always => self.follows_git(action) || self.has_new_image(action),
         }
     }
 
-    /// Returns true if an update counts as major.
+    /// Returns true if the update from the `old` version counts as major.
     ///
-    /// Where the versions do not tell, it counts if it could harm data: that of the compose service
+    /// Version numbers may not tell: they can be dates (`Calendar`), or be missing as with `latest`
+    /// (`Unknown`). The update then counts if it could harm data: that of the compose service
     /// itself, or that of a database whose client it is. For a client, an unknown step counts only
     /// if its tag has moved, since a person has chosen a tag that git changes.
     fn may_be_major(&self, action: &Action, old: &Predecessor) -> bool {
@@ -196,6 +208,9 @@ impl Versions<'_> {
         }
     }
 
+    /// Returns true if a predecessor has data that a new version could harm. Its containers tell.
+    /// If it has none, data is assumed for the same compose service, and one of another name is
+    /// judged by its recorded mounts.
     fn holds_data(
         &self,
         action: &Action,
@@ -208,7 +223,8 @@ impl Versions<'_> {
         containers.any(|container| ties::holds_data(self.scope, container, &past.files))
     }
 
-    /// What the old and the new image say of themselves, if the new one is here.
+    /// The versions that the old and the new image state in their labels and variables. Returns
+    /// `None` unless the action brings a new image that is already on the host.
     fn claims(&self, action: &Action, past: &ServiceRecord) -> Option<[Claims; 2]> {
         let (declared, image) = self.image(&action.key())?;
         let new_id =
@@ -217,7 +233,9 @@ impl Versions<'_> {
         Some(images.map(|(reference, id)| claims_of(self.scope.cx.clients, reference, id)))
     }
 
-    /// Describes a change to the person who is asked.
+    /// Describes a change to the person who is asked, as in "db: postgres:16 -> postgres:17". For
+    /// an unchanged reference it gives the versions that the images state, or else the planned
+    /// step.
     pub fn describe(&self, Change { action, replaces, .. }: &Change<'_>) -> String {
         let old = replaces.first();
         let claims = old.and_then(|old| self.claims(action, &old.version));
@@ -238,12 +256,16 @@ impl Versions<'_> {
         text
     }
 
-    /// The target of a compose service, as an approval names it.
+    /// Identifies exactly what a person approves for a compose service: the names of one image, and
+    /// a hash of everything else. Both are empty if git declares no image for it, as in a removal.
     pub fn exact(&self, key: &ServiceKey) -> ExactTarget {
         let Some((declared, fact)) = self.image(key) else {
             return ExactTarget { key: key.clone(), sha256: String::new(), image: BTreeSet::new() };
         };
         let reference = &declared.image;
+        // The image is named by the key of its build, or by a reference that pins a digest. One
+        // that has yet to be pulled has the registry's digest (`meant`), and a local one its
+        // digests and its id.
         let image = match (fact.build_for(declared), &fact.local_id, &fact.registry) {
             (Some(build), ..) => [build.key.clone()].into(),
             _ if reference.contains('@') => [reference.clone()].into(),
@@ -276,10 +298,12 @@ impl Versions<'_> {
         [targets, &later, &earlier].map(|spelling| self.id_of(spelling))
     }
 
+    /// The ID by which a person approves these `targets` together.
     fn id_of(&self, targets: &[ExactTarget]) -> String {
         let mut text = String::new();
         for ExactTarget { key, sha256, image } in targets {
-            // The digest is known before the pull and after it.
+            // An image has several names, and the ID must not change with a pull. So prefer the
+            // digest that the registry reports, which is known before and after, then any digest.
             let meant =
                 self.image(key).and_then(|(_, fact)| fact.meant).filter(|it| image.contains(it));
             text += &json!([

@@ -26,8 +26,8 @@ use crate::text::sanitize::short_id;
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;
 
-/// Lists the compose services that wait. Until the `images` are observed, every one that might be
-/// quarantined waits.
+/// Lists the waits that follow from the record. `released` is the result of the function of that
+/// name. Until the `images` are observed, every compose service that might be quarantined waits.
 pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
@@ -48,16 +48,19 @@ pub fn from_record(
             waits.add(waiter, why);
         }
     }
-    // What a restore has removed comes back as recorded: git may hold changes that `recreate_on` ignores.
+    // A compose service whose containers were removed to restore a snapshot of its data comes back
+    // as recorded. Git may have changes that the setting `recreate_on` ignores.
     for key in record.data.removed.iter().filter(|key| record.service(key).is_some()) {
         waits.add(Waiter::ComposeService(key.clone()), Why::Restore);
     }
     if scope.is_beside_build() {
-        // A container that has failed on probation goes back now, although its fix is being built.
+        // This run takes place while another one builds an image. A container that has failed on
+        // probation (the watch after a change) goes back now, although its fix is being built.
         for (key, why) in of_last_failure(record) {
             waits.add(Waiter::ComposeService(key), why);
         }
     }
+    // The compose services of a renamed project stay under the old name until a person accepts it.
     for renamed in &stacks.renamed {
         if scope.is_rollback() || record.accepted.contains(&renamed.fingerprint()) {
             continue;
@@ -78,18 +81,22 @@ fn hold(scope: RunScope<'_>, record: &Record) -> Option<Why> {
         let remedy = NextCommand::Follow.advice(scope.name());
         return Some(Why::Hold(format!("held on release {release} since {since}; {remedy}")));
     }
+    // This stack has left git, but the stack that was to replace it has failed.
     if let Some(new) = record.succession.as_ref().and_then(|it| it.stands_in_for.as_ref()) {
         return Some(Why::Hold(format!(
             "has left git, and runs on until {new} works in its place"
         )));
     }
+    // An order is a `renew rollback`. It is `Open` until a run begins to carry it out.
     (*record.order_stage()? != OrderStage::Open).then_some(Why::Order(record.release))
 }
 
-/// The compose services to which a hold applies.
+/// The compose services to which a hold applies: all that the release or git has.
 fn held(record: &Record, desired: &Desired) -> Vec<ServiceKey> {
     let mut keys = Vec::from_iter(record.services().map(|(key, _)| key));
     keys.extend(desired.services().map(|(key, _)| key));
+    // The release that `renew rollback` went to has failed, and is being undone. Its compose
+    // services are included, since it may have some that neither the record nor git has.
     if let Some(OrderStage::Undoing { services, .. }) = record.order_stage() {
         keys.extend(services.iter().cloned());
         if record.hold.is_none() {
@@ -100,7 +107,10 @@ fn held(record: &Record, desired: &Desired) -> Vec<ServiceKey> {
     keys
 }
 
-/// Finds the compose services with a failure on record that could go on with the image of their release.
+/// Finds the compose services with a failure on record that could go on with the image of their
+/// release, because git has the same reference and does not build it. For each, it says how git
+/// differs from the release, and how far the rollback has come. The quarantine uses that to let a
+/// new password go ahead while a failed image stays barred.
 pub fn released(
     scope: RunScope<'_>,
     record: &Record,
@@ -112,14 +122,18 @@ pub fn released(
         let declared = desired.service(&key).filter(|it| it.image == past.image && !it.build);
         let Some(declared) = declared else { continue };
         let difference = difference::of(scope, stacks, &key, past, declared);
+        // A change would need a new container, and the old image is gone.
         if difference != Difference::Nothing && !is_here(scope.cx.clients, &past.image_id)? {
             continue;
         }
         // A rollback leaves the container of a failed one-shot, for its output.
         let has_old_image =
             past.completed || observation.facts_of(&key).all(|it| it.image_id == past.image_id);
+        // A change that has begun (an attempt) is a way back if its goal is the release.
         let is_going_back =
             record.attempt(&key).map_or(scope.is_rollback(), |it| it.has_goal(past));
+        // The way back may still have to be checked, or data to be restored. After that, the
+        // rollback is open until the containers are back on the old image.
         let rollback = if record.awaits_way_back() || !record.data.removed.is_empty() {
             Rollback::Restoring
         } else if is_going_back || !has_old_image {
@@ -142,6 +156,7 @@ pub fn of_failed(
     images: Option<&BTreeMap<String, ImageFact>>,
 ) -> BTreeMap<ServiceKey, Wait> {
     let failed = failed_targets(scope, record, stacks);
+    // At the earliest possible time, no retry is due yet.
     quarantine::waits(&failed, desired, images, DateTime::<Utc>::MIN_UTC)
 }
 
@@ -155,8 +170,8 @@ fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Why)> {
     })
 }
 
-/// The error of every run of `service` for as long as a failed target keeps a compose service
-/// waiting.
+/// The error that every run of `service` reports for as long as a failed version keeps a compose
+/// service waiting. Versions that are not tried again come first, then one that is retried later.
 pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Problem> {
     let retry = NextCommand::Retry.advice(service);
     let mut failed = Vec::new();
@@ -186,7 +201,8 @@ pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Pr
     Some(Problem::engine(Cause::Quarantined, message, "`renew status` shows the failure"))
 }
 
-/// The advice after these compose services have `failed`. No commit can mend the image behind a moved tag.
+/// The advice after these compose services have `failed`. It is to push a fix, unless all of them
+/// failed only through a moved tag: no commit can mend the image behind that.
 pub fn way_to_mend<'k>(
     record: &Record,
     failed: impl Iterator<Item = &'k ServiceKey>,
@@ -199,23 +215,30 @@ pub fn way_to_mend<'k>(
     }
 }
 
+/// Returns true if the failed version came from a tag that moved to a new image, and not from a
+/// commit. An image that renew has built does not count.
 fn is_moved_tag(entry: &Quarantine, record: &Record, key: &ServiceKey) -> bool {
     let good = record.service(key).filter(|good| !record.images.built.contains_key(&good.image));
     good.is_some_and(|good| entry.is_moved_tag(good))
 }
 
-/// The quarantine with its definitions as the installed compose reads them, so that an upgrade of
-/// compose does not lift it.
+/// Converts the quarantine of the record into the form that `decide::quarantine` compares with git.
+/// Definitions are hashed as the installed compose reads them, so that an upgrade of compose does
+/// not lift a quarantine.
 fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quarantine::AllFailed {
     let mut all = quarantine::AllFailed::new();
     for (project, services) in &record.quarantine {
         for (name, entries) in services {
             let key = ServiceKey::new(project, name);
             let failed = all.entry(key.clone()).or_default();
+            // An entry no longer `holds` once its version is deployed again, after a failed
+            // rollback.
             for entry in entries.iter().filter(|entry| entry.holds()) {
+                // A person has asked for this run after the failure, which skips the back-off.
                 let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
-                // A change that failed on a taken port is due at once: the preflight blocks it while
-                // that lasts.
+                // So does a cause that this host can check (`checked_locally`), such as a taken
+                // port: the checks before a change block it while that lasts. `until` is the time
+                // of the next try, so a time in the past makes the try due.
                 let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback();
                 failed.push(quarantine::QuarantinedTarget {
                     target: ServiceTarget {
@@ -234,6 +257,7 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
     all
 }
 
+/// Reduces a recorded `version` to the values by which it is compared with git's.
 fn comparable(stacks: &Stacks, key: &ServiceKey, version: &ServiceRecord) -> ServiceTarget {
     ServiceTarget {
         definition: stacks.comparable_hash(key, version),
@@ -250,12 +274,15 @@ fn comparable(stacks: &Stacks, key: &ServiceKey, version: &ServiceRecord) -> Ser
 /// those that have left its project. If it matches one of these failures, the old name keeps
 /// running in its place.
 fn follow_renames(failed: &mut quarantine::AllFailed, record: &Record, desired: &Desired) {
-    let mut left = failed.clone();
-    left.retain(|key, _| desired.service(key).is_none() && record.service(key).is_some());
+    // The failures of the deployed compose services that git no longer declares.
+    let mut dropped = failed.clone();
+    dropped.retain(|key, _| desired.service(key).is_none() && record.service(key).is_some());
     for (new, _) in desired.services().filter(|(key, _)| record.service(key).is_none()) {
-        for (old, failures) in left.iter().filter(|(old, _)| old.project == new.project) {
+        for (old, failures) in dropped.iter().filter(|(old, _)| old.project == new.project) {
+            // Only their own failures count, not a rollback `with` another compose service.
             for failure in failures.iter().filter(|failure| failure.with.is_none()) {
                 failed.entry(new.clone()).or_default().push(failure.clone());
+                // Quarantine the removal (`absent`) of the old name together with the new name.
                 let mut removal = failure.clone();
                 removal.target.absent = true;
                 removal.with = Some(new.clone());

@@ -13,6 +13,8 @@ use crate::stacks::stack::declared;
 /// asks for approval, since whoever can push could drop that setting as well. If renew.json asks,
 /// it takes `approval_by_commit`.
 pub fn is_allowed(at: &Versions<'_>, asking: &[Change<'_>]) -> bool {
+    // `configured` is the entry of renew.json alone. Without its `reads_stacks`, `x-renew` is
+    // ignored altogether.
     let host = at.scope.configured;
     let host_asks = |change: &Change<'_>| {
         at.needs_approval(&Change { approval: change.setting_in(host), ..change.clone() })
@@ -36,6 +38,7 @@ pub fn file_for(at: &Versions<'_>, first: &Change<'_>) -> Option<String> {
     let file = file_of(of_change.or(at.stacks.list.first())?, at.scope)?;
     let mounted =
         at.desired.stacks.iter().flat_map(|it| it.services.values()).flat_map(|it| it.files.keys());
+    // A recipe lists the paths of the repository from which an image is built.
     let recipes = at.stacks.list.iter().flat_map(|stack| stack.resolved.recipes.values());
     let mut sources = mounted.chain(recipes.flat_map(|recipe| recipe.paths.values()));
     (!sources.any(|path| Path::new(&file).starts_with(path))).then_some(file)

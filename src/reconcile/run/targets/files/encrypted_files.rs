@@ -17,7 +17,9 @@ use crate::stacks::resolve::export::PROGRAM;
 use crate::stacks::stack::Stacks;
 use crate::state::Record;
 
-/// Enters into `desired` the encrypted secrets that are new to their compose services.
+/// Lists in `sealed` of each desired stack the encrypted secrets that are new to their compose
+/// services. ("Sealed" means encrypted with sops.) Does nothing if the target commit does not
+/// resolve (`fallen_back`).
 pub(in crate::reconcile::run::targets) fn enter(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -31,27 +33,35 @@ pub(in crate::reconcile::run::targets) fn enter(
         let past_of = |name: &str| record.service(&ServiceKey::new(stack.project(), name));
         for (name, files) in &stack.resolved.sealed {
             for file in &files.secrets {
-                // If the release was made in the folder of another tool, that tool may have
+                // The git object id of the file in the release, the version that was last deployed.
+                // If that was made in the folder of another tool (`elsewhere`), the tool may have
                 // decrypted the file, so its containers may never have had the ciphertext.
-                let had = past_of(name)
+                let released_id = past_of(name)
                     .filter(|past| past.elsewhere.is_none())
                     .and_then(|past| past.files.get(file));
-                if had.is_some_and(|id| {
+                // The release has ciphertext already: the same file, or an earlier encrypted
+                // version.
+                if released_id.is_some_and(|id| {
                     Some(id) == stack.resolved.sources.get(file) || is_encrypted(scope, id)
                 }) {
                     continue;
                 }
-                let all = stack.model().depends_on();
-                let waits = |other: &&String| {
+                let depends_on = stack.model().depends_on();
+                // If this compose service has never been deployed, the equally new ones that depend
+                // on it cannot start without it.
+                let is_new_dependent = |other: &&String| {
                     past_of(other).or(past_of(name)).is_none()
-                        && reachable(other, &all).contains(name)
+                        && reachable(other, &depends_on).contains(name)
                 };
-                let (service, file, dependents) =
-                    (name.clone(), file.clone(), all.keys().filter(waits).cloned().collect());
+                let (service, file, dependents) = (
+                    name.clone(),
+                    file.clone(),
+                    depends_on.keys().filter(is_new_dependent).cloned().collect(),
+                );
                 declared.sealed.push(SealedSecret {
                     service,
                     file,
-                    replaces_plain: had.is_some(),
+                    replaces_plain: released_id.is_some(),
                     dependents,
                 });
             }
@@ -59,12 +69,15 @@ pub(in crate::reconcile::run::targets) fn enter(
     }
 }
 
+/// Returns true if git's `object` is a file of sops. The id of an executable file has the suffix
+/// `PROGRAM`, which git does not know.
 fn is_encrypted(scope: RunScope<'_>, object: &str) -> bool {
     let content = scope.cx.git.content_of(object.trim_end_matches(PROGRAM));
     content.is_ok_and(|content| sops_ending(&String::from_utf8_lossy(&content)).is_some())
 }
 
-/// Warns of all other ciphertext that containers get or have.
+/// Warns of the ciphertext that containers get or have, except for the new secrets that `enter` has
+/// reported to the planner. The configuration can silence these warnings.
 pub fn warnings(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -97,6 +110,7 @@ pub fn warnings(
             let is_mounted = |file: &&String| {
                 mounts.iter().any(|it| Path::new(&it.source) == scope.top().join(file))
             };
+            // `opened` has the files that renew decrypts for containers.
             for file in stack.resolved.opened.keys().filter(is_mounted) {
                 let command = format!(
                     "renew compose {} -- up -d --no-deps --force-recreate {name}",

@@ -39,18 +39,23 @@ pub struct LackingFiles(Vec<(String, Places)>);
 struct Places {
     /// The other directories.
     folders: BTreeSet<PathBuf>,
+    /// The host paths of bind mounts.
     mounts: BTreeSet<(PathBuf, PathBuf)>,
     /// The env files that compose would read if they existed.
     env_files: BTreeSet<(PathBuf, PathBuf)>,
 }
 
 impl LackingFiles {
-    /// Collects the places of all compose services of such a project, since one consent lets them all move over.
+    /// Collects the places to compare for each project whose move is refused. They cover all its
+    /// compose services that run from another directory, since one consent lets them all move.
+    /// `top` is the root of the working tree.
     pub(in crate::reconcile::run::targets) fn find(
         top: &Path,
         (stacks, desired): (&Stacks, &Desired),
         observation: &Observation,
     ) -> LackingFiles {
+        // Find the compose services that run from another directory (`elsewhere`), with the host
+        // paths that they mount. The record gives a start, and the present containers update it.
         let mut versions = Vec::new();
         for (key, _) in desired.services() {
             let mut seen = ServiceRecord::default();
@@ -64,6 +69,7 @@ impl LackingFiles {
         if versions.is_empty() {
             return LackingFiles::default();
         }
+        // A danger is a refusal, and `ProjectMismatch` is the one for another directory.
         let found = dangers(desired, &stacks.memory(&observation.record), &observation.observed);
         let mut all = Vec::new();
         for danger in found.into_iter().filter(|it| it.kind == DangerKind::ProjectMismatch) {
@@ -104,6 +110,7 @@ impl Places {
                 self.mounts.insert((old.into(), new));
             }
         }
+        // `untracked` has the files outside git that compose reads, or would read if they existed.
         let folder = stack.folder(top);
         for (new, _) in &stack.resolved.untracked {
             self.env_files.insert((counterpart(new, &folder, other), new.clone()));
@@ -132,6 +139,7 @@ impl Places {
         if !lacking.is_empty() {
             text += &format!("; the new folder lacks {}", listed(&lacking));
         }
+        // Also name the places that renew cannot read, but no place inside another such place.
         let mut unread = self.folders.clone();
         unread.extend(self.mounts.iter().map(|(old, _)| old.clone()));
         unread.retain(|path| is_unread(path) && !lacking.contains(path));
@@ -155,7 +163,7 @@ fn is_coming(stack: &Stack, top: &Path, path: &Path) -> bool {
 }
 
 /// The path that has the same position relative to the folder `to` as `path` has relative to
-/// `from`.
+/// `from`. From `/a/shop` to `/b/shop`, the counterpart of `/a/common.env` is `/b/common.env`.
 fn counterpart(path: &Path, from: &Path, to: &Path) -> PathBuf {
     let mut base = to.to_path_buf();
     for common in from.ancestors() {
@@ -167,7 +175,8 @@ fn counterpart(path: &Path, from: &Path, to: &Path) -> PathBuf {
     path.to_path_buf()
 }
 
-/// Lists what the `old` place of a mount has and the `new` one lacks: the place itself, or a few files in it.
+/// Lists what the `old` place of a mount has and the `new` one lacks: a few files in it, or the
+/// place itself if all of it or too many files are lacking.
 fn lacking_in(old: &Path, new: &Path) -> Vec<PathBuf> {
     let (mut found, mut n_compared) = (Vec::new(), 0);
     let mut open = vec![(old.to_path_buf(), new.to_path_buf())];
@@ -188,11 +197,14 @@ fn lacking_in(old: &Path, new: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Returns true if the `new` path has nothing of the `old` one. Docker makes a folder in place of a missing file.
+/// Returns true if the `new` path has nothing of the `old` one: it is missing, is empty while the
+/// old one is not, or is a folder in place of a file. Docker makes such a folder when it is asked
+/// to mount a missing file.
 fn is_lacking(old: &Path, new: &Path) -> bool {
     let Ok(found) = fs::metadata(new) else { return is_gone(new) && !new.is_symlink() };
     let is_empty = |path: &Path| match fs::metadata(path) {
         Ok(file) if file.is_file() => file.len() == 0,
+        // No entry passes this test, so only an empty folder does.
         Ok(_) | Err(_) => has_only(path, &|_| false),
     };
     found.is_dir() && old.is_file() || is_empty(new) && !is_empty(old)

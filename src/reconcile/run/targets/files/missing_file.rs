@@ -8,6 +8,7 @@ use crate::state::Record;
 
 /// Adds the new path to the problem of a missing compose file, or the way to retire its stack.
 pub fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Problem {
+    // The record (the state file) has no project if the service was never deployed.
     let Some(project) = record.projects.keys().next() else { return problem };
     if problem.cause != Cause::ComposeFileMissing {
         return problem;
@@ -17,6 +18,7 @@ pub fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Pr
     let mut files = scope.service.stacks.iter().flatten();
     match files.find_map(|file| renamed.get(&git.base().join(file))) {
         Some(to) => problem.message.push_str(&format!(": it moved to {}", to.display())),
+        // A stack that was discovered from its folder has no entry in the configuration to remove.
         None if scope.service.discovered.is_some() => {}
         None => problem.resolution.push_str(&format!(
             "; to retire the stack, remove its entry and run `docker compose -p {project} down`"

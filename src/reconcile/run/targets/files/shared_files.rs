@@ -34,6 +34,8 @@ pub fn review(
     let worktree = &scope.cx.worktree;
     let failed = worktree.ownership().failed_for_others(scope.name());
     for file in failed.iter().filter(|file| overlaps(&stacks.paths(), &file.path)) {
+        // Take the files at or below the failed path that the working tree does not have in their
+        // new version. They only wait while git still has the content that failed.
         let mut paths = worktree.unmoved(scope.name(), stacks.paths())?.0;
         paths.retain(|path| overlaps(&BTreeSet::from([file.path.clone()]), path));
         if paths.is_empty() || !is_same(scope, &file.failed_commit, &scope.cx.target.id, &paths)? {
@@ -43,14 +45,15 @@ pub fn review(
             for (name, service) in &stack.services {
                 let key = ServiceKey::new(&stack.project, name);
                 let mounted = service.files.keys().cloned().collect();
-                let own: BTreeSet<String> =
+                let its_paths: BTreeSet<String> =
                     paths.iter().filter(|path| overlaps(&mounted, path)).cloned().collect();
-                if own.is_empty() {
+                if its_paths.is_empty() {
                     continue;
                 }
-                match wait_of(scope, record, &key, service, file, &own)? {
+                match wait_of(scope, record, &key, service, file, &its_paths)? {
                     Some(why) => waiting.add(Waiter::ComposeService(key), why),
-                    None => paths = &paths - &own,
+                    // This compose service needs the new content, so these files may move.
+                    None => paths = &paths - &its_paths,
                 }
             }
         }
@@ -61,8 +64,12 @@ pub fn review(
     Ok(())
 }
 
-/// The wait of a compose service that mounts these `paths` of a failed `file`. It has none if it failed
-/// with the old file too, and returns to the new one.
+/// Decides why a compose service waits that mounts these `paths` of a failed `file`. If it has
+/// already changed with the failed content, the `record` is set back to an earlier release, so that
+/// the run rolls it back.
+///
+/// Returns `None` if it has gone back once and failed with the old content too, so that it is
+/// returning to the new one.
 fn wait_of(
     scope: RunScope<'_>,
     record: &mut Record,
@@ -71,15 +78,22 @@ fn wait_of(
     file: &FailedFile,
     paths: &BTreeSet<String>,
 ) -> Result<Option<Why>, Problem> {
+    // With `stays`, running containers are left alone. With `goes_back`, every container that is
+    // not of the recorded release is replaced.
     let stays = Why::SharedFile(named(file));
     let goes_back = Why::FailedFile(named(file));
     let Some(current) = record.service(key).cloned() else { return Ok(Some(stays)) };
+    // `Forward::Taken` means that its rollback has failed, so the new version is deployed again.
     let went_forward = record.last_quarantine(key).is_some_and(|entry| {
         entry.forward == Some(Forward::Taken) && entry.target.files == declared.files
     });
+    // Its release does not have the failed content, so it only has to be kept on that release.
     if !is_same(scope, current.files_commit(&record.commit), &file.failed_commit, paths)? {
         return Ok((!went_forward).then_some(goes_back));
     }
+    // It runs with the failed content, but may not go back: it has tried that already, renew only
+    // observes it, a person holds it on this release, or there is a hindrance such as the setting
+    // `on_failure: "keep"`.
     if went_forward
         || declared.policy.changes == Changes::Observed
         || record.hold.is_some()
@@ -87,10 +101,13 @@ fn wait_of(
     {
         return Ok(Some(stays));
     }
+    // Look for the newest release with the content to which the failed service has gone back.
     for release in releases::load(&scope.cx.state, scope.name()).iter().rev() {
         let Some(earlier) = release.service(key) else { continue };
         let commit = earlier.files_commit(&release.commit).to_owned();
         if is_same(scope, &commit, &file.good_commit, paths)? {
+            // Quarantine the current version as one that only went back `with` the failed compose
+            // service. It may return if the old version fails (`Forward::Possible`).
             let entry = Quarantine {
                 with: Some(file.key.clone()),
                 forward: Some(Forward::Possible),
@@ -102,7 +119,8 @@ fn wait_of(
                     &goes_back.to_string(),
                 )
             };
-            // A container that reloaded the files after a signal keeps what it has read.
+            // List no container as belonging to the old version, so that all are replaced. One that
+            // has reloaded the files after a signal keeps what it has read.
             let containers = BTreeSet::new();
             record.set_back(
                 key,
@@ -119,6 +137,7 @@ fn wait_of(
     Ok(Some(stays))
 }
 
+/// The part of a failed file that the reason for a wait shows to people.
 fn named(FailedFile { service, key, path, .. }: &FailedFile) -> SharedFile {
     SharedFile {
         service: service.clone(),

@@ -72,11 +72,13 @@ impl KeptFiles {
         if decision.on_release.is_empty() && !target.has_waits() {
             return Ok(kept);
         }
+        // `on_release` has the compose services that keep their last verified version for now.
         let waiting = redeclared(&target.stacks, &target.desired, record, &decision.on_release);
         let choice = Choice { scope, target, decision, unmoved: target.unmoved(scope)?, waiting };
         for stack in target.stacks.list.iter().filter(|stack| choice.concerns(stack)) {
             let files = older_files(scope, target, stack, record)?;
             let winner = choice.winner(stack, &files)?;
+            // Nothing is forced to move for a service that renew only observes.
             if winner == Winner::Newer && target.desired.changes != Changes::Observed {
                 kept.following.extend(stack.resolved.tracked.keys().cloned());
                 // The paths that the stacks no longer use follow git too.
@@ -84,6 +86,8 @@ impl KeptFiles {
             }
             kept.stacks.insert(name_of(stack), (files, winner));
         }
+        // Spread the choice to stacks that share a file, and then to the new mounts of each stack
+        // whose compose file follows git.
         kept.follow_shared(target);
         for stack in &target.stacks.list {
             if kept.is_at_target(stack) && target.desired.changes != Changes::Observed {
@@ -120,7 +124,8 @@ impl KeptFiles {
         }
     }
 
-    /// Returns true if the files of a stack with a wait follow git, or have done so in an earlier run.
+    /// Returns true if the files of a stack with a wait follow git: the newer ones win, or the
+    /// older ones are known and do not differ from them, as when an earlier run has moved them.
     fn is_at_target(&self, stack: &Stack) -> bool {
         self.stacks.get(&name_of(stack)).is_some_and(|(files, winner)| {
             *winner == Winner::Newer || files.declares.is_some() && files.paths.is_empty()
@@ -147,6 +152,7 @@ struct Choice<'a> {
     scope: RunScope<'a>,
     target: &'a Target,
     decision: &'a Decision,
+    /// The files of the working tree that are not yet as the target commit has them.
     unmoved: Unmoved,
     /// The compose services that stay on their release although git declares something else for
     /// them.
@@ -158,6 +164,8 @@ impl Choice<'_> {
     /// be behind the target.
     fn concerns(&self, stack: &Stack) -> bool {
         let going_back = self.decision.going_back().cloned().collect();
+        // `tracked` has the files of the repository that compose reads for the stack. `fallen_back`
+        // is set if the target commit does not resolve.
         let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
             || has_any_of(self.target, stack, &going_back);
         may_stay(stack)
@@ -179,6 +187,7 @@ impl Choice<'_> {
             return Ok(if has_begun { Winner::Newer } else { Winner::Either });
         };
         let newer = declarations(stack.model());
+        // The declarations of compose services that only one of the two versions has.
         let mut changed =
             older.iter().chain(&newer).filter(|one| !older.contains(one) || !newer.contains(one));
         let mounted = mounted_by_followers(target, &decision.on_release);
@@ -189,6 +198,9 @@ impl Choice<'_> {
             .any(|it| !waiting.contains(&it.key) && !is_observed(target, &it.key))
             || mounted.iter().any(|path| overlaps(&files.paths, path))
             || self.has_inactive_change(files);
+        // The newer files win if the older set cannot be completed, or if they are needed. But
+        // while the whole service waits, a need counts only for a stack with a waiting change.
+        // Failing that, such a stack keeps its older files.
         let declares_wait = has_any_of(target, stack, waiting);
         Ok(
             if self.is_incomplete(files)
@@ -273,15 +285,20 @@ pub fn older_files(
     if let Some(known) = known.filter(|known| is_unusable || known.inputs == inputs_of(stack)) {
         return Ok(known.clone());
     }
+    // The older files are those of the commit at which an earlier run has kept the stack, or else
+    // those of the release.
     let mut files = at_target(scope, stack, record);
     files.release = known.map_or(record.release, |known| known.release);
     files.commit.clone_from(known.map_or(&record.commit, |known| &known.commit));
     if is_unusable {
+        // Nothing can be compared. Empty `inputs` make a later run compute the entry again.
         return Ok(StackFiles { inputs: String::new(), declares: None, ..files });
     }
+    // There is no older version.
     if files.commit == scope.cx.target.id || !record.is_release() {
         return Ok(files);
     }
+    // What the older files declare stays unknown unless compose can resolve them.
     files.declares = None;
     match resolve(scope, target, stack, &files.commit) {
         Ok(Some(older)) => {
@@ -361,6 +378,7 @@ fn resolve(
     Ok(Some(older))
 }
 
+/// What a model (the output of `docker compose config`) declares for each compose service.
 fn declarations(model: Model<'_>) -> Vec<Declaration> {
     let services = model.services().map(|(name, service)| Declaration {
         key: ServiceKey::new(model.project(), name),
@@ -379,9 +397,12 @@ fn differing_paths(
     older: &Resolved,
     newer: &Resolved,
 ) -> Result<BTreeSet<String>, Problem> {
+    // `sources` has the mounted paths, `opened` the files that renew decrypts, and `tracked` the
+    // files that compose reads. `sources` and `tracked` map each path to its git object id.
     let mut defining = older.sources.clone();
     defining.retain(|path, _| older.opened.contains_key(path) || !newer.sources.contains_key(path));
     defining.extend(older.tracked.clone());
+    // Files that git has stopped tracking and that stay on the host, as after `git rm --cached`.
     let formerly_tracked = &scope.cx.worktree.choice.formerly_tracked.paths;
     let mut paths = BTreeSet::new();
     for (path, old_id) in defining {
@@ -406,10 +427,12 @@ fn differing_paths(
     Ok(paths)
 }
 
-/// The paths that are mounted by compose services which follow git and are not `left` on the
-/// release.
-fn mounted_by_followers(target: &Target, left: &Keys) -> BTreeSet<String> {
-    let followers =
-        target.desired.services().filter(|(key, _)| !left.contains(key) && target.follows_git(key));
+/// The paths that are mounted by compose services which follow git and are not among those that
+/// stay `on_release`.
+fn mounted_by_followers(target: &Target, on_release: &Keys) -> BTreeSet<String> {
+    let followers = target
+        .desired
+        .services()
+        .filter(|(key, _)| !on_release.contains(key) && target.follows_git(key));
     followers.flat_map(|(_, declared)| declared.files.keys().cloned()).collect()
 }

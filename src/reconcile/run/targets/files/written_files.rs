@@ -22,7 +22,8 @@ pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
     conflicts
 }
 
-/// The `conflicts` as refusals, which `renew accept` or a commit can accept.
+/// The `conflicts` as `Danger`s: refused changes, which `renew accept` or a commit can accept. The
+/// `fingerprint` is the key under which that consent is stored.
 pub fn dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
     let mut found = Vec::new();
     for Conflict { path, fingerprint } in conflicts(scope, target) {
@@ -44,6 +45,7 @@ pub fn dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
 
 /// The compose services that mount a file.
 fn users_of(target: &Target, path: &str) -> BTreeSet<ServiceKey> {
+    // `Unmoved` is only used as a set of paths here, which also matches a mounted parent folder.
     let file = Unmoved([path.to_owned()].into());
     let users = target.desired.services().filter(|(_, declared)| file.touches_any(&declared.files));
     users.map(|(key, _)| key).collect()

@@ -20,8 +20,9 @@ use crate::stacks::stack::{Stack, Stacks};
 use crate::state::{Record, ServiceRecord};
 
 impl Target {
-    /// Lets a dry run count the mounted images among these references as pulled. Returns true if there
-    /// are any, so that it has to plan again.
+    /// Notes which of the `references` that a dry run would pull are mounted as volumes. Returns
+    /// true if any are noted. The dry run then has to plan again, since a new id changes a
+    /// definition.
     pub fn foresee_pulls(&mut self, references: &BTreeSet<&String>) -> bool {
         for model in self.stacks.list.iter().map(Stack::model) {
             let mounted =
@@ -32,8 +33,11 @@ impl Target {
     }
 }
 
-/// Enters the ids into the models of `stacks`, and returns true if one has changed. Until the
-/// `images` are observed, an image that renew builds counts as the local image of that name.
+/// Writes the ids of mounted images into the models of `stacks` (the output of
+/// `docker compose config`), and returns true if an id has changed.
+///
+/// `images` has the observed facts for each reference, and is empty before the first observation.
+/// Until then, an image that renew builds counts as the local image of that name.
 pub fn enter(
     scope: RunScope<'_>,
     stacks: &mut Stacks,
@@ -47,22 +51,29 @@ pub fn enter(
             let mounted = stack.model().mounted_images(service);
             let key = ServiceKey::new(stack.project(), name);
             // Containers that this run has made keep their ids, wherever a name has moved since.
+            // That does not apply in an inner run, such as a rollback.
             let is_made = record.attempt(&key).is_some_and(|it| it.begun_now) && !scope.is_inner();
             if mounted.is_empty() || is_made && !images.is_empty() {
                 continue;
             }
+            // `sources` knows which images renew builds for this service.
             let sources = Sources::of(stacks, scope.service);
-            let had: BTreeMap<&str, &str> =
+            let recorded_ids: BTreeMap<&str, &str> =
                 record.service(&key).into_iter().flat_map(ServiceRecord::mounted_images).into_map();
             let mut ids = Map::new();
             for (source, reference) in mounted {
                 let built =
                     images.get(&reference).filter(|_| sources.get_own(&reference).is_some());
+                // `is_untagged` means that a newer image is here but has not been given the tag
+                // yet, so it has to be looked up by its id.
                 let waiting = images.get(&reference).filter(|image| image.is_untagged);
                 let name = waiting.and_then(|image| image.local_id.as_ref()).unwrap_or(&reference);
                 let id = match to_be_pulled.contains(&reference) {
+                    // A dry run cannot know the id. The placeholder makes the mount differ.
                     true => Some("to be pulled".to_owned()),
-                    false => wanted(scope.cx.clients, name, built, had.get(source).copied())?,
+                    false => {
+                        wanted(scope.cx.clients, name, built, recorded_ids.get(source).copied())?
+                    }
                 };
                 ids.insert(source.to_owned(), id.into());
             }
@@ -78,15 +89,17 @@ pub fn enter(
     Ok(!changed.is_empty())
 }
 
-/// The id that a mount of `reference` is to have. The id stays as it `was` if the present image is
-/// missing, or shares a manifest with the old one.
+/// The id to write into the definition for a mount of `reference`. `built` is set if renew builds
+/// the image, and a build that is still due gives a placeholder. The `recorded` id is kept if the
+/// image is missing now, or shares a manifest with the recorded one.
 fn wanted(
     clients: &Clients<'_>,
     reference: &str,
     built: Option<&ImageFact>,
-    was: Option<&str>,
+    recorded: Option<&str>,
 ) -> Result<Option<String>, Problem> {
-    let now = match (built.and_then(|image| image.build.as_ref()), Reference::parse(reference)) {
+    let present = match (built.and_then(|image| image.build.as_ref()), Reference::parse(reference))
+    {
         (Some(build), _) => match &build.image_id {
             Some(id) => Some(id.clone()),
             None => return Ok(Some(format!("to be built from {}", build.key))),
@@ -94,14 +107,18 @@ fn wanted(
         (None, Ok(reference)) => clients.observed_image(&reference)?.map(|image| image.id.0),
         (None, Err(_)) => None,
     };
-    Ok(match (now, was) {
-        (Some(now), Some(was)) if now != was && !share_a_manifest(clients, [&now, was])? => {
-            Some(now)
+    Ok(match (present, recorded) {
+        (Some(present), Some(recorded))
+            if present != recorded && !share_a_manifest(clients, [&present, recorded])? =>
+        {
+            Some(present)
         }
-        (now, was) => was.map(str::to_owned).or(now),
+        (present, recorded) => recorded.map(str::to_owned).or(present),
     })
 }
 
+/// Returns true if two images have a manifest in common. The id of a multi-platform image changes
+/// with the image of any platform, so two ids may stand for the same content on this host.
 fn share_a_manifest(clients: &Clients<'_>, ids: [&str; 2]) -> Result<bool, Problem> {
     let engine = clients.engine()?;
     let [one, other] = ids.map(|id| engine.manifests(&ImageId(id.to_owned())));

@@ -17,17 +17,20 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::versions::Versions;
 use crate::state::containers::start_outage::StartOutage;
 
-/// Lists the moved tags that wait. Reads no file and asks nothing unless a tag has moved.
+/// Lists a wait for each compose service whose tag has moved (`db:latest` names a new image), if an
+/// outage lasts. Reads no file and sends no request unless a tag has moved.
 pub(in crate::reconcile::run::targets) fn waits(
     at: &Versions<'_>,
 ) -> Result<Vec<(Waiter, Why)>, Problem> {
     let scope = at.scope;
     let moved = at.desired.services().filter_map(|(key, declared)| moved_tag(at, key, declared));
     let moved = Vec::from_iter(moved);
+    // A rollback is never held up, and neither is a person who has asked to skip all waiting.
     if moved.is_empty() || scope.is_rollback() || scope.cx.clients.urgency.ignores_windows {
         return Ok(Vec::new());
     }
     let recent = StartOutage::of(&scope.cx.state).filter(|it| it.holds_at(scope.now()));
+    // `first` names the compose service whose failure began the outage.
     let Some(StartOutage { since, first, .. }) = recent else { return Ok(Vec::new()) };
     if has_ended(scope, since)? {
         return Ok(Vec::new());
@@ -62,9 +65,12 @@ fn has_ended(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem>
     Ok(true)
 }
 
+/// Returns true if any container on the host has started after `since`. The engine's events cover
+/// those that have already ended again.
 fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
     let (engine, now) = (scope.cx.clients.engine()?, scope.now());
     for container in engine.running_containers()? {
+        // The listed status ("Up 5 minutes") rules most containers out without a further request.
         if least_uptime(&container.status) <= now - since
             && engine.inspect(&container.id)?.is_some_and(|seen| seen.started_at > Some(since))
         {
@@ -79,17 +85,23 @@ fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Pr
 /// begun or failed.
 fn moved_tag(at: &Versions<'_>, key: ServiceKey, declared: &DesiredService) -> Option<Waiter> {
     let record = &at.observation.record;
+    // `past` is the deployed version. If git has changed the reference, it is no moved tag.
     let past = record.service(&key).filter(|past| past.image == declared.image)?;
     let image = at.observation.observed.image_of(&key, &declared.image)?;
+    // An attempt is the note that a change has begun. `exempt` has the compose services that are
+    // being rolled back.
     let is_exempt = record.attempt(&key).is_some() || at.exempt.contains(&key);
     if is_exempt || !declared.policy.recreate_on.image || past.image_id.is_empty() {
         return None;
     }
+    // For an image that renew builds, the equivalent of a moved tag is a newer base image while git
+    // has changed nothing.
     if let Some(build) = image.build_for(declared) {
         let is_as_released =
             past.declared() == (&declared.image, &declared.definition, &declared.files);
         return (build.only_bases_changed && is_as_released).then_some(Waiter::ComposeService(key));
     }
+    // The tag has moved in a registry that renew follows, or already on this host.
     let has_moved = image.registry == Registry::Newer && declared.policy.fetch.follows()
         || image.local_id.is_some() && !image.is(&past.image_id);
     has_moved.then_some(Waiter::ImageOf(key))

@@ -34,7 +34,7 @@ pub enum MoveKind {
     Back,
 }
 
-/// Lists the moves that are due before `actions` are taken.
+/// Lists the tags that have to move before `actions` are taken, forward or back.
 pub fn moves(
     scope: RunScope<'_>,
     target: &Target,
@@ -42,6 +42,9 @@ pub fn moves(
     actions: &[Action],
 ) -> Result<Vec<TagMove>, Problem> {
     let staying = staying(target, &observation.record);
+    // First the forward moves. `is_untagged` means that the wanted image is here, but does not have
+    // its tag yet. It gets the tag if a container is about to be created from it, or if all users
+    // of the tag have that image already.
     let mut moves = Vec::new();
     for (reference, image) in &observation.observed.images {
         if let Some(id) = image.local_id.clone().filter(|_| image.is_untagged)
@@ -54,12 +57,15 @@ pub fn moves(
             moves.push(TagMove { reference: reference.clone(), id, kind });
         }
     }
+    // Then the moves back, for the tags that are to name the image of the release.
     for (reference, id) in staying {
         let fact = observation.observed.images.get(&reference);
+        // The tag is in place already, or the reference is no tag that could be moved.
         if fact.is_some_and(|fact| fact.is(&id) && !fact.is_untagged) || as_tag(&reference).is_err()
         {
             continue;
         }
+        // Ask the engine what the tag names now. It cannot go back to an image that is gone.
         let tagged = scope.cx.clients.observed_image(&parse(&reference)?)?.map(|image| image.id.0);
         if tagged.as_ref() == Some(&id) || !is_here(scope.cx.clients, &id)? {
             continue;
@@ -70,14 +76,17 @@ pub fn moves(
         } else if tagged.is_none_or(|tagged| {
             pulled_tags::may_go_back(scope.cx, scope.name(), record, &reference, &tagged)
         }) {
+            // The tag is missing, or renew itself has moved it and no other service needs it on the
+            // newer image.
             moves.push(TagMove { reference, id, kind: MoveKind::Back });
         }
     }
     Ok(moves)
 }
 
-/// The tags that somebody else had already moved past the release's image when the `actions` were
-/// planned, and from which these create containers. Each comes with the id of its newer image.
+/// Lists the tags from which `actions` create containers, and which already named another image
+/// than the release's when these were planned, as after a `docker pull` by hand. Each comes with
+/// the id of that image.
 pub fn moved_by_others<'o>(
     observation: &'o Observation,
     actions: &[Action],
@@ -98,17 +107,20 @@ pub fn moved_by_others<'o>(
 /// The tags that are to stay on the image of the release, each with the id of that image. A tag
 /// stays only if all its compose services wait: if one of them goes ahead, the newer image wins.
 fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
+    // These compose services get git's definition, but their new image waits.
     let keeping = BTreeSet::from_iter(target.decision.deferred_images().map(|(key, _)| key));
     let mut staying = BTreeMap::new();
     let mut following = BTreeSet::new();
     for (key, declared) in target.effective().services() {
+        // renew starts no container for these, so they have no say.
         if declared.policy.changes == Changes::Observed || declared.replicas == 0 {
             continue;
         }
         if target.follows_git(&key) && !keeping.contains(&key) {
             following.insert(&declared.image);
         } else if let Some(past) = record.service(&key) {
-            // Two that wait may have different images, if one has gone ahead before.
+            // Two waiting compose services may have different images under one tag, if one of them
+            // was updated earlier. The tag cannot stay on both, so it is not held.
             if *staying.entry(past.image.clone()).or_insert(past.image_id.clone()) != past.image_id
             {
                 following.insert(&past.image);
@@ -119,11 +131,14 @@ fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
     staying
 }
 
+/// Returns true if renew builds the image of this `reference`.
 fn is_built(target: &Target, reference: &str) -> bool {
     let mut users = target.desired.services().filter(|(_, user)| user.image == reference);
     users.any(|(_, user)| user.policy.builder == Builder::Renew)
 }
 
+/// Returns true if an action creates a container from the `image` under `reference`. A compose
+/// service that is pinned to an older image by its id does not use the tag.
 fn creates_from(action: &Action, reference: &str, image: &ImageFact) -> bool {
     action.makes()
         && action.image.declared.as_deref() == Some(reference)
@@ -147,6 +162,7 @@ fn is_effective(
             _ => true,
         });
         let mut ids: Vec<&String> = containers.map(|container| &container.image_id).collect();
+        // Without containers, the image of the release counts.
         if ids.is_empty() && user.replicas > 0 {
             let Some(past) = observation.record.service(&key) else { return false };
             ids.push(&past.image_id);

@@ -12,8 +12,11 @@ use crate::reconcile::observe::images::local_image::is_here;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
-/// Has the compose services of the `unpulled` references keep their images. A rollback does so for
-/// all references: it follows from a quarantine, which a newer image in a registry would lift.
+/// Edits the observation so that the compose services of the `unpulled` references keep their
+/// present images, although the registry has newer ones.
+///
+/// A rollback does so for all references. It happens because the failed version is in quarantine
+/// (barred from another try), and a newer image would count as a new version and lift that.
 pub fn keep_images(
     scope: RunScope<'_>,
     desired: &Desired,
@@ -24,6 +27,8 @@ pub fn keep_images(
     for stack in &desired.stacks {
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
+            // Only a compose service that was deployed before (`past`), and whose reference has a
+            // local image, has something to keep.
             if (scope.is_rollback() || unpulled.contains(&declared.image))
                 && let Some(fact) = observed.images.get_mut(&declared.image)
                 && fact.seen_by(&key).registry == Registry::Newer
@@ -31,6 +36,7 @@ pub fn keep_images(
                 && let Some(tagged) = fact.local_id.clone()
             {
                 let (clients, containers) = (scope.cx.clients, &observed.containers);
+                // Usually that is the image on record. Failing that, take the one under the tag.
                 let present = present_image(clients, (&key, declared), past, fact, containers)?;
                 let id = present.unwrap_or(tagged);
                 fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
@@ -40,7 +46,9 @@ pub fn keep_images(
     Ok(())
 }
 
-/// Has compose services follow git on the images of their release, as far as those are still here.
+/// Edits the observed `images` so that each of the `keys` keeps the image of its release, the last
+/// verified version. Its other changes from git can then go ahead on that image. A compose service
+/// whose old image is no longer on the host is skipped.
 pub fn keep_released<'k>(
     scope: RunScope<'_>,
     record: &Record,

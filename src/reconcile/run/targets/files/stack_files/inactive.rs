@@ -10,7 +10,8 @@ use crate::stacks::stack::Stack;
 use crate::state::Resolved;
 use crate::state::record::pending::InactiveChange;
 
-/// The inactive compose services of a stack.
+/// The inactive compose services of a stack: those that its files define, and that are missing from
+/// the model which compose prints for the active profiles.
 pub fn names(resolved: &Resolved) -> impl Iterator<Item = &String> {
     resolved.services.iter().filter(|name| Model::new(&resolved.model).service(name).is_none())
 }
@@ -26,6 +27,7 @@ pub fn changes(
     if inactive.is_empty() {
         return Ok(BTreeSet::new());
     }
+    // Activate all profiles, so that compose prints the inactive compose services too.
     let mut whole = stack.clone();
     whole.spec.profiles = vec!["*".to_owned()];
     match resolve_both(&whole) {
@@ -33,6 +35,7 @@ pub fn changes(
             let models = [Model::new(&old.model), Model::new(&new.model)];
             Ok(inactive.into_iter().filter_map(|name| change_of(name, models)).collect())
         }
+        // renew is being stopped, which says nothing about the files.
         [Err(problem), _] | [_, Err(problem)] if problem.trouble == Trouble::Interrupted => {
             Err(problem)
         }
@@ -40,6 +43,8 @@ pub fn changes(
     }
 }
 
+/// How one compose service changes between two models: only in its image, in some `Other` way
+/// (which includes being added or removed), or not at all.
 fn change_of(name: &str, [old, new]: [Model<'_>; 2]) -> Option<InactiveChange> {
     let Some((before, after)) = old.service(name).zip(new.service(name)) else {
         return Some(InactiveChange::Other);
