@@ -38,19 +38,21 @@ pub(super) struct ListedTree<'a> {
     pub links: BTreeMap<String, PathBuf>,
 }
 
-/// Chooses files for the folders of a target.
+/// Chooses the compose files for the discovered folders of the target, the commit to deploy.
 pub(super) struct Choices<'a> {
     pub config: &'a Config,
     pub git: &'a Git<'a>,
-    /// The moves that bring the working tree to the target, if they are known.
+    /// The paths in which the working tree differs from the target, if they have been listed.
     pub differences: Option<&'a [Move]>,
+    /// Tells which files the containers were made with, and which files containers can write.
     pub evidence: &'a EngineEvidence<'a>,
     /// The catalogue of the last pass.
     pub old: &'a Catalogue,
 }
 
 impl Choices<'_> {
-    /// Returns true if nothing on the host changes the stored choices. Starts no program.
+    /// Returns true if choosing again, from the stored facts about git and the present files of the
+    /// host, gives the stored choice for every folder. Starts no program.
     pub fn are_current(&self) -> bool {
         self.old.choices.iter().all(|(path, old)| {
             let folder = self.config.folder(path);
@@ -58,7 +60,7 @@ impl Choices<'_> {
         })
     }
 
-    /// Chooses the files of each selected folder of the `target`.
+    /// Chooses the compose files of each folder of the `target` that `discover` selects.
     ///
     /// # Errors
     /// Fails if git cannot read the target or the index.
@@ -72,7 +74,11 @@ impl Choices<'_> {
             let Some(folder) = self.config.folder(path) else { continue };
             let list = lists.get(path).cloned().unwrap_or_default();
             let has = |name: &str| target.has_file(&self.git.base().join(file_in(path, name)));
+            // `in_git` says which of the files that compose looks for (`sought`) the target has.
             let mut in_git = folder.in_git(list, &has);
+            // An override that the target has deleted is still on disk until the checkout. Note it
+            // as `leaving`, so that it is not taken for an untracked file of the host. `has_say` is
+            // true if the file exists and, for an `.env`, sets `COMPOSE_FILE`.
             for name in folder.sought(&in_git.compose_file).difference(&in_git.names) {
                 let file = folder.place(name);
                 if folder.has_say(name)
@@ -89,8 +95,8 @@ impl Choices<'_> {
         Ok(choices)
     }
 
-    /// Chooses again for each folder that the target has renamed, starting from the stored choice
-    /// of its old folder.
+    /// Chooses again for each folder that the target has renamed. After `git mv wiki docs`, the
+    /// choice for `docs` starts from the stored choice for `wiki`, and not from nothing.
     pub fn follow_moves(&self, catalogue: &mut Catalogue) {
         for (path, stack) in &mut catalogue.folders {
             if !self.old.folders.contains_key(path)
@@ -101,6 +107,7 @@ impl Choices<'_> {
             {
                 let again =
                     folder.choose(&choice.in_git, &before.moved_from(&moved.folder), self.evidence);
+                // No files would mean that the folder is no stack. The first choice then stays.
                 if !again.files.is_empty() {
                     stack.files.clone_from(&again.files);
                     stack.flaw.clone_from(&again.flaw);
@@ -173,6 +180,7 @@ impl Choices<'_> {
         }
         let mut lists = Lists::new();
         for (folder, entry) in files {
+            // If the `.env` could not be decrypted, use the list that the last pass has stored.
             let last_known = self.old.choices.get(folder).map(|it| &it.in_git.compose_file);
             if let Some(list) = by_path.get(entry.path).or(last_known).filter(|it| !it.is_empty()) {
                 lists.insert(folder.clone(), list.clone());
@@ -203,8 +211,8 @@ impl Choices<'_> {
 
 impl ListedTree<'_> {
     /// Lists each path that leads to one of `folders`, directly or through a link, together with
-    /// that folder. Repositories often have a folder for each host that is made of links to shared
-    /// stacks.
+    /// that folder. If `hosts/a/wiki` links to `apps/wiki`, both paths are listed with `apps/wiki`.
+    /// Repositories often have such a folder of links for each host.
     pub fn ways_to<'f>(&self, folders: &BTreeSet<&'f Path>) -> Vec<(PathBuf, &'f Path)> {
         let mut ways = Vec::from_iter(folders.iter().map(|&path| (path.to_owned(), path)));
         for (link, target) in &self.links {
@@ -224,6 +232,7 @@ impl ListedTree<'_> {
         let entry = if path.ends_with(ENV) {
             entry_at(path, self.listing, &self.links)
         } else {
+            // Follow the links that lead to the folder, but not a link at the file itself.
             let folder = entry_at(&path.with_file_name(""), self.listing, &self.links);
             let name = path.file_name().unwrap_or_default();
             let place = folder.map_or(path.to_owned(), |it| Path::new(it.path).join(name));
@@ -233,8 +242,9 @@ impl ListedTree<'_> {
     }
 }
 
-/// Lists the stacks of the working tree, with the files that a pass would choose. Asks git and the engine
-/// only about a folder that has an override or a `COMPOSE_FILE`, and does without them if they fail.
+/// Lists the stacks of the working tree, with the files that a pass would choose. Asks git and the
+/// engine only about a folder that has an override or a `COMPOSE_FILE`, and does without them if
+/// they fail.
 pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) -> Catalogue {
     let old = config.stored_folders().load().unwrap_or_default();
     let evidence = EngineEvidence::new(clients, config);
@@ -243,11 +253,13 @@ pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) ->
         Some((git::objects::tracked::list(&git).ok()?, git))
     });
     config.folders_on_disk(&|folder| {
+        // At first, assume that git tracks every file of the folder.
         let mut in_git = folder.as_checked_out(&|_| true);
         if is_plain(&in_git) {
             return folder.choose(&in_git, &Choice::default(), &NoEvidence);
         }
-        // A folder of which git knows nothing is checked as it will be committed.
+        // In a folder that git knows, count only the main compose file and the tracked files as
+        // being in git. In a wholly new folder all files count, as they will once it is committed.
         if let Some((index, git)) = &*repository
             && is_tracked(git, index, &real(&folder.place("")))
         {
@@ -266,10 +278,11 @@ fn is_plain(in_git: &InGit) -> bool {
     in_git.compose_file.is_empty() && compose_files_among(|it| in_git.names.contains(it)).len() < 2
 }
 
-/// Returns the last choice for a folder. If none is stored, the stack may have run all the same:
-/// under an older renew, as an entry written out in renew.json, or before the catalogue was lost.
-/// The stack then keeps the files that it had, regardless of the `ignored` items of its
-/// `COMPOSE_FILE`.
+/// Returns the last choice for a folder, from which the new choice starts.
+///
+/// If none is stored, the stack may have run all the same: under an older renew, as an entry
+/// written out in renew.json, or before the catalogue was lost. A choice is then made up that keeps
+/// the files which the stack had. `ignored` is the `COMPOSE_FILE` that it has run without.
 fn earlier_choice(
     config: &Config,
     old: &Catalogue,
@@ -279,18 +292,21 @@ fn earlier_choice(
     if let Some(stored) = old.choices.get(folder.path) {
         return stored.clone();
     }
+    // The cached model, which is compose's output for the stack, names the files that it came from.
     let model = StateDir::at(&config.state_dir).cached(&name_of(folder.path), 0);
     let top = tree_top(folder.root);
     let mut files = Vec::new();
     for file in model.iter().flat_map(|it| it.files()) {
         files.extend(top.join(file).strip_prefix(real(folder.root)).map(|it| folder.name_of(it)));
     }
+    // If all of these files lie outside the folder, the model is not of this folder's stack.
     if let Some(model) = model
         && files.iter().any(|name| !name.starts_with("../"))
     {
         let stamps = stamps_of(folder, &files, &model.untracked);
         return Choice { stamps, ..Choice::regardless_of(ignored, files) };
     }
+    // The catalogue of an older renew has no choices, but lists the files of each folder.
     if old.predates_choices() {
         let files = old.folders.get(folder.path).map(|it| it.files.clone());
         return Choice::regardless_of(ignored, files.unwrap_or_default());
@@ -298,8 +314,9 @@ fn earlier_choice(
     Choice::default()
 }
 
-/// Finds the untracked overrides and `.env` that gave a stack these `files`, among the `untracked`
-/// inputs of its cached model. Returns their stamps, by which a later edit is noticed.
+/// Returns the stamps (file metadata by which a later edit is noticed) of the untracked overrides
+/// and `.env` that gave a stack its compose `files`. `untracked` lists all files outside git that
+/// compose has read or looked for, with their stamps at that time.
 fn stamps_of(
     folder: Folder<'_>,
     files: &[String],
@@ -325,11 +342,13 @@ fn is_tracked(git: &Git<'_>, index: &Tracked, file: &Path) -> bool {
     ends_of(file).iter().all(|end| git.inside(end).is_some_and(|path| index.has(path)))
 }
 
-/// The real place of a file, and the one that it leads to if it is a link.
+/// Returns two real paths: where a file itself lies, and where it leads. They differ only if the
+/// file is a symbolic link.
 fn ends_of(file: &Path) -> [PathBuf; 2] {
     [real(&file.with_file_name("")).join(file.file_name().unwrap_or_default()), real(file)]
 }
 
+/// The files that `COMPOSE_FILE` lists in the content of an `.env`.
 fn items_in(env: &[u8]) -> Vec<String> {
     dotenv::compose_files(&String::from_utf8_lossy(env))
 }

@@ -13,8 +13,9 @@ use crate::state::repository::clean_tree::CleanTree;
 use crate::state::repository::{clean_tree, commits, written_files};
 use crate::sys::time::clock::Clock;
 
-/// Returns the position of a working tree that is untouched since [`remember`], or that
-/// `git status` shows as clean and up to date. The tree id comes from the state.
+/// Returns the position of the working tree if it is clean and at the commit that the last pass has
+/// stored, and otherwise `None`. The proof is an unchanged fingerprint (see [`remember`]), or else
+/// `git status`.
 pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<TreePosition> {
     let (remote, branch) = (&config.repo.remote, &config.repo.branch);
     // Read the state first. `git status` is of no use without a stored head, or if a container has
@@ -42,7 +43,9 @@ pub fn remember(
     if git.distrust().is_some() || clean_tree::load(state, &commit.id).is_some() {
         return;
     }
+    // With no paths, the fingerprint covers only git's own files, such as the index and the refs.
     let own_files = fingerprint::take(git, remote, branch, commit, &[]);
+    // There is no list for a tree that is unfit for a fingerprint, such as a large one.
     let Some(paths) = fingerprint::paths(git) else { return };
     let taken = fingerprint::take(git, remote, branch, commit, &paths);
     // File times are coarse, so a write right after the fingerprint may not change it. Git sees a
@@ -58,6 +61,7 @@ pub fn remember(
     }
 }
 
+/// The position of a tree in which `branch` and its remote branch are both at `head`.
 fn at(head: Commit, branch: &str) -> TreePosition {
     let branch = format!("refs/heads/{branch}");
     TreePosition { upstream: Some(head.clone()), head, before: None, branch }

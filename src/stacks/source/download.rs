@@ -20,20 +20,26 @@ use crate::sys::time::clock::{Clock, SystemClock};
 /// The time for which a pass waits for its download. An ordinary commit arrives well within it.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Fetches the branch, which is at `tip`. The caller holds the repository lock.
+/// Starts to download the remote branch, which is at the commit `tip`, and waits briefly for the
+/// result. The caller holds the repository lock.
 ///
 /// # Errors
 /// Fails with `downloading` while a download goes on, and otherwise with the error of the last
 /// download.
 pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Result<(), Problem> {
     let (Repository { clients, remote, branch, .. }, state) = (*repository, repository.state());
+    // The slot holds this process's one download, and later its result. If an earlier download has
+    // failed since the last pass, report that now.
     let slot = &clients.download;
     slot.take().transpose()?;
+    // If this commit has failed to download a short time ago, repeat that error instead of trying
+    // again, unless a person has asked for this pass.
     if let Some(problem) = failed_download::resting(&state, tip, clients.clock.now())
         && !clients.urgency.skips_backoff()
     {
         return Err(problem);
     }
+    // Only one download runs at a time. `Ok(None)` means that another one holds the lock.
     let lock = match state.lock_download() {
         Ok(None) => return Err(under_way(remote, branch)),
         Err(_) if !slot.is_idle() => return Err(under_way(remote, branch)),
@@ -41,10 +47,14 @@ pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Re
         // with the disk.
         lock => lock.ok(),
     };
+    // In the daemon (which alone has a process cache) the download outlives this pass, so it starts
+    // git through an executor that is cancelled by the slot and not by the pass.
     let exec: Arc<dyn Exec> = match clients.process_cache() {
         Some(_) => Arc::new(SystemExec::until(slot.cancel.clone())),
         None => Arc::clone(&clients.exec),
     };
+    // The thread cannot borrow from the pass, so the handle travels with a placeholder executor.
+    // Its git process is noted in a file, so that the next renew can end it if this one is killed.
     let git = git.with_exec(NoPrograms::unobserved()).recorded_at(state.running_download());
     let names = [remote, branch, tip].map(str::to_owned);
     slot.start(move || {
@@ -58,8 +68,9 @@ pub(super) fn fetch(repository: &Repository<'_>, git: &Git<'_>, tip: &str) -> Re
     slot.take().unwrap_or_else(|| Err(under_way(remote, branch)))
 }
 
-/// Notes a result for the back-off, the growing delay before a failed download is tried again. A
-/// failure that a repair mends, or that comes before any data, does not count.
+/// Notes a result for the back-off, the growing delay before a failed download is tried again. Only
+/// a success or a failure of the transfer itself counts. A failure that a repair mends, or that
+/// comes before any data, does not.
 fn count(state: &StateDir, tip: &str, fetched: &Result<(), Problem>) {
     let failure = fetched.as_ref().err();
     if failure
@@ -71,6 +82,7 @@ fn count(state: &StateDir, tip: &str, fetched: &Result<(), Problem>) {
     }
 }
 
+/// The problem that a pass reports while the download goes on.
 fn under_way(remote: &str, branch: &str) -> Problem {
     let message = format!("a new commit of {branch} is still being downloaded from {remote}");
     let resolution = "nothing is needed: it is deployed when it has arrived, and healing goes on";
@@ -82,6 +94,8 @@ fn under_way(remote: &str, branch: &str) -> Problem {
 /// for the download of another process, since runs from cron would pile up.
 pub(crate) fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
     let is_own = !clients.download.is_idle();
+    // `awaits_download` says that the pass has met an unfinished download, and `skips_backoff` that
+    // a person has asked for the pass.
     if !clients.awaits_download.get() || !is_own && !clients.urgency.skips_backoff() {
         return false;
     }

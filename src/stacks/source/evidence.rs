@@ -51,6 +51,7 @@ impl<'a> EngineEvidence<'a> {
         }
     }
 
+    /// Asks the engine on the first call. Returns `None` if there is no engine or it has failed.
     fn answers(&self) -> Option<&Answers> {
         let engine = self.clients.engine().ok()?;
         self.answers.get_or_init(|| ask(engine)).as_ref().ok()
@@ -68,6 +69,9 @@ impl<'a> EngineEvidence<'a> {
 }
 
 impl Evidence for EngineEvidence<'_> {
+    /// Returns the time at which the newest containers of the stack in `folder` were created, if
+    /// `fit` accepts the list of compose files that they were made with. `directory` is the stack's
+    /// project directory.
     fn made_at(
         &self,
         folder: &str,
@@ -76,6 +80,7 @@ impl Evidence for EngineEvidence<'_> {
     ) -> Option<DateTime<Utc>> {
         let projects = self.projects(folder);
         let directory = real(directory);
+        // Find the stack's containers, without those of `compose run` and of hooks.
         let mut own = Vec::from_iter(&self.answers()?.containers);
         own.retain(|it| it.is_of_a_service());
         own.retain(|it| projects.is_empty() || projects.contains(&it.project));
@@ -91,6 +96,8 @@ impl Evidence for EngineEvidence<'_> {
         None
     }
 
+    /// Returns the names of the containers that can write `file`, or `None` if the engine cannot
+    /// tell.
     fn writers(&self, file: &Path) -> Option<BTreeSet<String>> {
         let written = &self.answers()?.written;
         // Whoever can write a folder on the way can replace a link in it.
@@ -107,6 +114,7 @@ impl Evidence for EngineEvidence<'_> {
     }
 }
 
+/// Lists all containers of the host, and the host paths that they can write.
 fn ask(engine: &Engine) -> Result<Answers, Problem> {
     let containers = engine.every_container()?;
     let bound = engine.bound_paths()?;
@@ -114,6 +122,8 @@ fn ask(engine: &Engine) -> Result<Answers, Problem> {
     // renew's own container does not count: with the engine's socket it controls the host anyway.
     for container in containers.iter().filter(|it| !it.is_renew()) {
         for mount in &container.mounts {
+            // A named volume may be bound to a folder of the host. Then that folder is what is
+            // written.
             let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);
             if mount.writable && source.is_absolute() {
                 written.entry(real(source)).or_default().insert(container.name.clone());

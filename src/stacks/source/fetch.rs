@@ -31,7 +31,8 @@ pub struct Fetched {
 }
 
 /// Makes a pass of the daemon wait for the request that is under way, unless the pass already has a
-/// usable answer.
+/// usable answer. If the wait is not short, returns a `Halt`: the pass gives up its thread, and is
+/// called again when its doorbell rings at the end of the request.
 ///
 /// # Errors
 /// Never fails.
@@ -51,6 +52,7 @@ pub fn await_pending(clients: &Clients<'_>, repo: &Repo) -> Resumable<()> {
 /// # Errors
 /// Fails if renew is asked to stop, or git cannot be run.
 pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Resumable<()> {
+    // Only the daemon has shared `requests`.
     let Some((requests, _)) = clients.remote() else { return Ok(()) };
     let repo = &config.repo;
     // On a host that takes `renew push`, `follows_branch` costs a git process. A remote that has
@@ -60,8 +62,8 @@ pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Re
     if !is_followed {
         return Ok(());
     }
-    // The first request may have begun before this pass, and so may have missed a push. The second
-    // request has not.
+    // Try twice. The first try may join a request that began before this pass, and so may have
+    // missed a new commit. The request of the second try has begun later.
     for _ in 0..2 {
         if clients.cancel.is_set() {
             return Err(Problem::interrupted().into());
@@ -73,7 +75,7 @@ pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Re
     Ok(())
 }
 
-/// Fetches the branch unless it is still at `known`.
+/// Fetches the branch, unless the remote still has it at `known`, the commit of the last fetch.
 ///
 /// From here on the pass counts as [`Freshness::Own`], which allows it to change containers, unless
 /// it relies on a request that began before the pass. A pass that only heals after an event of the
@@ -86,6 +88,7 @@ pub fn fetch(
 ) -> Fetched {
     let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());
     clients.awaits_download.set(false);
+    // Ask nothing, but pass on the failure of the last request, if it had one.
     if clients.is_healing() {
         let last = clients.remote().and_then(|(requests, _)| requests.last(repo));
         let error = last.and_then(|last| last.tip.err());
@@ -106,19 +109,24 @@ pub fn fetch(
         download::fetch(repository, git, tip).map(|()| FetchOutcome::Fetched)
     };
     let outcome = match answer {
+        // The shared answer names a new commit.
         Some(RemoteAnswer { tip: Ok(tip), .. }) if known.is_none_or(|known| known.id != tip) => {
             repository.with_repair(lock, |git| download(git, &tip))
         }
+        // The shared answer is the known commit or a failure, so nothing is downloaded.
         Some(RemoteAnswer { tip, began, ended }) => {
             let asked = if tip.is_ok() { began } else { ended };
             let outcome = tip.and_then(|tip| download(repository.git, &tip));
             return Fetched { outcome, answered: ended, asked };
         }
+        // There is no shared answer that this pass may use, so it asks the remote itself.
         None => repository.with_repair(lock, |git| {
             download(git, &git::remote::fetch::remote_id(git, remote, branch)?)
         }),
     };
     let ended = clients.clock.monotonic();
+    // Note a download that goes on in the background. Share any other failure with the other passes
+    // of the daemon, so that they do not each run into it.
     match (clients.remote(), &outcome) {
         (_, Err(problem)) if problem.cause == Cause::Downloading => {
             clients.awaits_download.set(true)
@@ -143,19 +151,24 @@ pub fn without_remote(clients: &Clients<'_>) -> Fetched {
     Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: now, asked: now }
 }
 
-/// Returns true if the daemon has learned that the remote's branch is not at the stored target.
+/// Returns true if the daemon has learned that the remote's branch is not at the commit which the
+/// last pass chose to deploy.
 pub(super) fn has_news(clients: &Clients<'_>, repo: &Repo, state: &StateDir) -> bool {
     let tip = usable_answer(clients, repo).and_then(|(answer, _)| answer.tip.ok());
     tip.is_some_and(|tip| commits::head(state).is_some_and(|(head, _)| head != tip))
 }
 
+/// Returns true if this pass needs an answer of the remote, and has none that it may use.
 fn lacks_answer(clients: &Clients<'_>, repo: &Repo) -> bool {
     !clients.is_healing() && usable_answer(clients, repo).is_none()
 }
 
-/// Returns the last answer if this pass may use it, and the freshness that it gives the pass.
+/// Returns the daemon's last answer if this pass may use it, and the freshness that it gives the
+/// pass. With `Own` the pass may change containers. With `Local` it may only look for work.
 fn usable_answer(clients: &Clients<'_>, repo: &Repo) -> Option<(RemoteAnswer, Freshness)> {
     let (requests, began) = clients.remote()?;
+    // A pass that was requested, as by a webhook, counts as begun at that request. The answer must
+    // have arrived at most `age_max` before the pass began.
     let began = clients.round.requested_at().unwrap_or(began);
     let last =
         requests.last(repo).filter(|last| last.ended + clients.round.age_max.get() >= began)?;
@@ -164,5 +177,6 @@ fn usable_answer(clients: &Clients<'_>, repo: &Repo) -> Option<(RemoteAnswer, Fr
     if last.tip.is_err() || last.began >= began {
         return Some((last, Freshness::Own));
     }
+    // The answer is from an earlier request, which will not do for a pass that has to act.
     (clients.round.freshness.get() != Freshness::Own).then_some((last, Freshness::Local))
 }

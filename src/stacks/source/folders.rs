@@ -59,12 +59,14 @@ pub struct Folders<'a> {
 }
 
 impl Folders<'_> {
-    /// Stores the catalogue of the target. Returns it if its discovered services differ from those
-    /// of the loaded configuration, which is then out of date.
+    /// Computes and stores the catalogue of the target. Returns it only if its discovered services
+    /// differ from those of the loaded configuration, which is then out of date.
     ///
     /// # Errors
     /// Fails if git cannot list the target.
     pub fn store(&self, lock: &Lock) -> Result<Option<Catalogue>, Problem> {
+        // The target has no `listing` (of its paths) if an earlier pass has already seen it, or if
+        // the pass falls back to it. Without `discover`, there is then nothing to update.
         if !self.config.discovers() && self.choice.listing.is_none() {
             return Ok(None);
         }
@@ -94,12 +96,17 @@ impl Folders<'_> {
     /// Computes the catalogue of the target from the `stored` catalogue of an earlier pass.
     fn after(&self, stored: Option<Catalogue>) -> Result<Catalogue, Problem> {
         let Folders { config, git, choice, .. } = self;
+        // Without `discover` no tree id is stored, so that most commits leave the catalogue as it
+        // is.
         let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
+        // These two values sum up the settings of renew.json that the catalogue depends on.
         let choice_of_files = config.choice_of_files();
         let selection = config.selection_hash();
         let is_current = stored.as_ref().is_some_and(|old| {
             old.tree == tree && old.choice_of_files == choice_of_files && old.selection == selection
         });
+        // Bring the old members up to date: they are the services that the present configuration
+        // makes of the old folders.
         let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
         let old = old.or_else(|| self.before_renew());
         // `since` dates the folders that this target brings. Without an earlier catalogue, no
@@ -109,6 +116,9 @@ impl Folders<'_> {
         let evidence = &EngineEvidence::new(self.clients, config);
         let differences = choice.differences.as_deref().map(Vec::as_slice);
         let choices = Choices { config, git, differences, evidence, old: &old };
+        // List the paths of the target, unless that is done already, or neither the tree, the
+        // settings nor the host's files have changed. `evidence.check` fails if the engine has
+        // failed to answer a question on which a choice of compose files depends.
         let listed;
         let listing = match &choice.listing {
             Some(listing) => listing.as_ref(),
@@ -119,6 +129,7 @@ impl Folders<'_> {
             }
         };
         let before = &old.folders;
+        // `tree` stays the old one until the end, because `note_moves` compares it with the target.
         let mut catalogue = Catalogue {
             dir: config.repo.dir.clone(),
             tree: old.tree.clone(),
@@ -128,6 +139,7 @@ impl Folders<'_> {
             ..self.stacks_of_target(listing, &choices)?
         };
         let present: BTreeSet<String> = catalogue.folders.keys().cloned().collect();
+        // A known folder keeps its date and the note of where it was renamed from.
         for (folder, stack) in &mut catalogue.folders {
             match before.get(folder) {
                 Some(known) => (stack.since, stack.moved) = (known.since, known.moved.clone()),
@@ -146,6 +158,7 @@ impl Folders<'_> {
         };
         catalogue.folders.extend(before.clone().into_iter().filter(|(it, _)| is_unknown(it)));
         catalogue.choices.extend(old.choices.clone().into_iter().filter(|(it, _)| is_unknown(it)));
+        // A failure to find renames does not end the pass. It makes the removals doubtful instead.
         let moves = match self.note_moves(&mut catalogue, before, listing) {
             Err(problem) if problem.trouble != Trouble::Interrupted => Moves::Unknown,
             moves => moves?,
@@ -153,6 +166,7 @@ impl Folders<'_> {
         choices.follow_moves(&mut catalogue);
         evidence.check()?;
         self.note_departures(&mut catalogue, listing, moves);
+        // Folders of services that are written out in renew.json never count as new.
         catalogue.note_claims(config);
         tree.clone_into(&mut catalogue.tree);
         Ok(catalogue)
@@ -167,6 +181,8 @@ impl Folders<'_> {
         let links =
             if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
         let target = ListedTree { id: &self.choice.target.tree, listing, links };
+        // Find stacks by the names of their files. With `discover`, then apply overrides and
+        // `COMPOSE_FILE`, and add the stacks that are single files.
         let mut found = Catalogue::of_folders(self.stack_folders(&target));
         if self.config.discovers() {
             for (folder, choice) in choices.of(&target)? {
@@ -206,6 +222,8 @@ impl Folders<'_> {
             .map(|(folder, _)| Path::new(folder))
             .collect();
         let mut folders = BTreeMap::new();
+        // `path` may lead through a symbolic link, and `place` is the folder that really has the
+        // files.
         for (path, place) in tree.ways_to(&found) {
             let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) else {
                 continue;
@@ -214,7 +232,8 @@ impl Folders<'_> {
             let files = self.config.files_of(&folder, |name| {
                 kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
             });
-            // A stack that a sparse checkout has only in part is found, and then refused.
+            // Skip a stack only if a sparse checkout leaves out all of its files. One that is there
+            // in part is found here, and refused later.
             if files.iter().any(|name| kind(name) != Some(EntryKind::LeftOut)) {
                 folders.insert(folder, StackFolder { files, ..StackFolder::default() });
             }
@@ -240,6 +259,8 @@ impl Folders<'_> {
             else {
                 continue;
             };
+            // A new file is judged by its content. One that cannot be read is noted as skipped,
+            // unless it is a folder or a sparse checkout leaves it out.
             if before.contains_key(&file) {
                 found.folders.insert(file, StackFolder::of_file());
             } else if let Some(entry) = file_at(path, listing, links) {
@@ -254,6 +275,7 @@ impl Folders<'_> {
         Ok(())
     }
 
+    /// Converts a path of the repository to one relative to `repo.dir`; `None` if it lies outside.
     fn below_dir(&self, path: &Path) -> Option<String> {
         Some(path.strip_prefix(self.git.base()).ok()?.to_str()?.to_owned())
     }
@@ -270,6 +292,7 @@ impl Folders<'_> {
         listing: &Listing,
     ) -> Result<Moves, Problem> {
         let Catalogue { tree, folders, members, .. } = catalogue;
+        // The candidates are the members that vanish with this very target, and the new folders.
         let mut gone = members.clone();
         gone.retain(|_, it| it.departure.is_none() && !folders.contains_key(&it.folder));
         let mut new = folders.clone();
@@ -302,12 +325,15 @@ impl Folders<'_> {
                     .filter_map(|it| self.below_dir(it))
                     .find(|it| new.contains_key(it))
             });
+            // Each new folder can continue only one member, so it is taken off the list.
             match to.filter(|to| new.remove(to).is_some()).and_then(|to| folders.get_mut(&to)) {
                 Some(stack) => stack.moved = Some(moved),
                 None if moved.had_data => unexplained.extend(record.map(|record| (record, moved))),
                 None => {}
             }
         }
+        // Compare the unexplained members with the remaining new folders that `discover` selects.
+        // If there is no such member, no file needs to be read.
         new.retain(|folder, _| !unexplained.is_empty() && self.config.entry_of(folder).is_some());
         let mut outlines = Outlines::read(self.git, listing, &new)?;
         for (record, moved) in unexplained {
@@ -320,8 +346,9 @@ impl Folders<'_> {
         Ok(moves)
     }
 
-    /// Describes a vanished member as the earlier place of a renamed stack. If `had_data` is set,
-    /// the new service takes over the state of the member, including a hold or a quarantine.
+    /// Describes a vanished member as the earlier place of a renamed stack. `record` is the state
+    /// file of its service. If `had_data` is set in the result, the new service takes over that
+    /// state.
     fn origin(&self, member: &Member, record: Option<&Record>) -> Option<Moved> {
         // After two renames without a run in between, the record still names the first place.
         let earlier = member.continues().map(Moved::recorded_file);
@@ -329,6 +356,8 @@ impl Folders<'_> {
             record
                 .is_some_and(|it| it.paths.contains(&*self.git.base().join(file).to_string_lossy()))
         });
+        // An operator's order to stay on a release (`hold`) must survive the rename, as must a
+        // failed change that was rolled back and is still pending. Both count like data.
         let holds_back =
             |it: &Record| it.hold.is_some() || it.went_back && !it.pending.changes.is_empty();
         // If the record or the engine cannot tell, assume data. The data guard, which refuses a
@@ -338,6 +367,7 @@ impl Folders<'_> {
         // Track a compose file inside the folder: a shared `../` file does not move with it.
         let own = member.files.iter().find(|name| !name.starts_with("../"));
         let file = own.or(member.files.first())?.clone();
+        // The folders that the stack had before still earlier renames.
         let before = member.moved.iter().flat_map(Moved::folders).cloned().collect();
         Some(Moved { folder, file, had_data, recorded_as, before })
     }
@@ -358,7 +388,8 @@ impl Folders<'_> {
     /// removal waits for `renew accept`.
     fn note_departures(&self, catalogue: &mut Catalogue, listing: &Listing, moves: Moves) {
         let Catalogue { folders, members, .. } = catalogue;
-        let (mut in_use, mut continued) = (BTreeSet::new(), BTreeSet::new());
+        let (mut entries_in_use, mut continued) = (BTreeSet::new(), BTreeSet::new());
+        // The services that the folders of the target make.
         let matched = self.config.matches(&Catalogue::of_folders(folders.clone())).members;
         // The old folders of stacks whose new folder is selected but gets no service, as after a
         // clash of names. Nothing would replace their containers.
@@ -369,17 +400,21 @@ impl Folders<'_> {
             })
             .filter_map(|(_, stack)| Some(&stack.moved.as_ref()?.folder))
             .collect();
+        // Collect the `discover` entries that still make a service, and the old folders of the
+        // stacks that go on under a new name.
         for member in matched.values() {
-            in_use.extend(self.config.entry_of(&member.folder));
+            entries_in_use.extend(self.config.entry_of(&member.folder));
             continued.extend(member.moved.iter().map(|moved| moved.folder.clone()));
         }
         let is_gone = |member: &Member| !folders.contains_key(&member.folder);
         let n_leaving =
             members.values().filter(|it| is_gone(it) && !continued.contains(&it.folder)).count();
         for member in members.values_mut() {
+            // `All` means that the member's `discover` entry makes no service any more. A renamed
+            // stack is no sign of a mistake.
             let extent = match self.config.entry_of(&member.folder) {
                 _ if continued.contains(&member.folder) => Extent::Few,
-                Some(entry) if !in_use.contains(&entry) => Extent::All,
+                Some(entry) if !entries_in_use.contains(&entry) => Extent::All,
                 _ if n_leaving > Extent::FEW_MAX => Extent::Many,
                 _ => Extent::Few,
             };
@@ -388,11 +423,15 @@ impl Folders<'_> {
             let earlier = member.departure.unwrap_or_default();
             let extent = extent.max(earlier.extent);
             let path = self.git.base().join(&member.folder);
+            // If the folder is still there, or may be behind a link, its file may only be misnamed.
             let folder_remains = !continued.contains(&member.folder)
                 && (kind_of(listing, &path).is_some() || is_below(listing, &path, EntryKind::Link));
+            // A rename cannot be ruled out if git could not look for one when the member vanished,
+            // or if the new folder gets no service.
             let may_have_moved = earlier.may_have_moved
                 || moves == Moves::Unknown && member.departure.is_none()
                 || stranded.contains(&member.folder);
+            // A stack that is a single file may just have gone from `wiki.yml` to `wiki.yaml`.
             let has_other_ending = member.is_file()
                 && !continued.contains(&member.folder)
                 && ["yml", "yaml"]

@@ -30,8 +30,8 @@ const SECTIONS: [&str; 7] =
 pub struct FormerlyTracked {
     /// The paths of all formerly tracked files, including those that git tracks again.
     pub paths: BTreeSet<String>,
-    /// The paths that were still in the index when the pass began, or are in the older commit that
-    /// the pass falls back to.
+    /// The paths that have yet to leave git's index: they were still in it when the pass began, or
+    /// are in the older commit that the pass falls back to.
     pub leaving: BTreeSet<String>,
 }
 
@@ -44,17 +44,18 @@ impl FormerlyTracked {
         }
     }
 
-    /// The files for a pass that stays on an older commit, because the tree could not reach
-    /// `target`. The older commit may still track a file that `target` has already untracked. That
-    /// file stays the host's.
+    /// Returns the files for a pass that stays on an older commit, because the working tree could
+    /// not be moved to `target`. That commit may still track an `.env` that `target` has untracked.
+    /// Each stored file that `target` lacks counts as `leaving`, so that no checkout overwrites it.
     pub fn short_of_target(state: &StateDir, git: &Git<'_>, target: &Commit) -> FormerlyTracked {
         let FormerlyTracked { paths, .. } = FormerlyTracked::stored(state);
         let is_left_out = |path: &&String| matches!(git.content_at(&target.id, path), Ok(None));
         FormerlyTracked { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
     }
 
-    /// The stored files, plus those that `target` untracks. `accepted` is the last commit that
-    /// could be deployed.
+    /// Returns the stored files, plus those that `target` untracks. `accepted` is the last commit
+    /// that could be deployed, and `differences` are the paths in which the tree differs from
+    /// `target`.
     ///
     /// # Errors
     /// When git fails.
@@ -79,7 +80,8 @@ impl FormerlyTracked {
         if files.is_empty() {
             return Ok(formerly_tracked);
         }
-        // After a pull by hand, the index may have a file that nobody has signed.
+        // After a pull by hand, the index may have a file that nobody has signed. Keep only the
+        // files whose content is in the history of a commit that was accepted.
         if config.repo.allowed_signers.is_some() {
             untracking::retain_committed(
                 git,
@@ -89,6 +91,8 @@ impl FormerlyTracked {
         }
         let inputs = compose_inputs(config, state);
         for (path, oid) in files {
+            // A compose file is deleted as usual. It is known by its name, or else it is a YAML
+            // file that compose has read and that has a key such as `services`.
             let is_compose_file = has_compose_name(config, git, Path::new(&path))
                 || is_yaml(&path) && inputs.contains(&path) && has_sections(&git.content_of(&oid)?);
             if !is_compose_file {
@@ -99,7 +103,9 @@ impl FormerlyTracked {
         Ok(formerly_tracked)
     }
 
-    /// Drops the `differences` that would remove a formerly tracked file, and marks those that track one again.
+    /// Adjusts a list of `differences` from a commit. Drops the files that are `leaving`, so that
+    /// no checkout touches them. Marks the formerly tracked files that the commit tracks again, so
+    /// that the host's content is not replaced by other content.
     pub fn adjust(&self, git: &Git<'_>, mut differences: Vec<Move>) -> Vec<Move> {
         differences.retain(|change| !self.leaving.contains(&change.path));
         for change in differences.iter_mut().filter(|change| self.paths.contains(&change.path)) {
@@ -108,15 +114,17 @@ impl FormerlyTracked {
         differences
     }
 
-    /// Returns a part of the cache key of a resolved stack. If one commit removes a file and a
-    /// later one ignores it, the later commit changes no input of compose, and yet lets compose see
-    /// the file.
+    /// Returns the paths as text, for the key under which compose's output for a stack is cached.
+    ///
+    /// The key needs them because one commit may remove a file and a later one ignore it. The later
+    /// commit changes no input of compose, and yet lets compose see the file.
     pub fn key(&self) -> String {
         self.paths.iter().map(KeyText::key_text).collect()
     }
 }
 
-/// Returns true for a file that is named like `compose.yaml` or `docker-compose.prod.yml`, or that a service lists.
+/// Returns true for a file that is named like `compose.yaml` or `docker-compose.prod.yml`, or that
+/// a service lists as a compose file.
 pub(super) fn has_compose_name(config: &Config, git: &Git<'_>, path: &Path) -> bool {
     let mut listed = config.services.iter().flat_map(|service| service.stacks.iter().flatten());
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -131,12 +139,14 @@ fn compose_inputs(config: &Config, state: &StateDir) -> BTreeSet<String> {
     let mut inputs = BTreeSet::new();
     for service in config.here() {
         let record = state.record(service.name.as_str()).unwrap_or_default();
+        // `record.paths` has all that the deployed release uses, and `files` what it mounts.
         let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect();
         inputs.extend(&record.paths - &mounted);
     }
     inputs
 }
 
+/// Returns true if a YAML file has a top-level key of a compose file.
 fn has_sections(content: &[u8]) -> bool {
     Yaml::read(&String::from_utf8_lossy(content)).keys(&[]).iter().any(|key| SECTIONS.contains(key))
 }

@@ -35,9 +35,13 @@ pub fn open<'a>(
     let git = if repo.submodules { git.with_submodules(&repo.remote) } else { git };
     let git =
         if repo.allowed_signers.is_some() { git::settings::require_own_tree(git) } else { git };
+    // Add no credentials if none are configured, or if the repository is distrusted because other
+    // users could have written it.
     if access == CredentialFiles::default() || git.distrust().is_some() {
         return Ok(git);
     }
+    // Unusable credentials must not prevent local work such as healing. So the handle keeps the
+    // problem, for the requests to the remote.
     match git::remote::access::with_credentials(git.clone(), &repo.remote, &access) {
         Err(problem) if problem.trouble != Trouble::Interrupted => {
             Ok(git.without_credentials(problem))
@@ -63,7 +67,8 @@ pub fn open_or_clone<'a>(
     };
     let existed = repo.dir.exists();
     match clone_alone(clients, config, url, deadline) {
-        // A daemon that starts meanwhile creates the folder, for the state directory in it.
+        // The folder has appeared during the clone, so try once more. A daemon that starts
+        // meanwhile creates it, if the state directory lies inside.
         Err(problem) if problem.cause == Cause::RepoDir && !existed && repo.dir.exists() => {
             clone_alone(clients, config, url, deadline)?;
         }
@@ -83,6 +88,7 @@ fn clone_alone(
     // The holder of the lock may need one deadline for the clone, and one for the checkout.
     let patience = deadline.saturating_mul(2);
     let _lock = CloneLock::take(&repo.dir, patience, (clients.clock, &clients.cancel))?;
+    // Look again: whoever held the lock before may have made the clone.
     if open(clients, config, deadline).is_err_and(|problem| is_missing(&problem)) {
         log::info!("cloning {} into {}", redact(url), repo.dir.display());
         let source = CloneSource { url, remote: &repo.remote, branch: &repo.branch };
@@ -117,7 +123,8 @@ pub fn open_for_plan<'a>(
     })
 }
 
-/// In a container, checks that renew and the engine mean the same folders and the same host.
+/// If renew itself runs in a container, checks that its folders have the same paths there as on the
+/// host, and that it sees the host's name if the configuration depends on that.
 pub fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Problem> {
     if !container::is_inside() {
         return Ok(());
@@ -134,6 +141,8 @@ pub fn check_container(clients: &Clients<'_>, config: &Config) -> Result<(), Pro
     Ok(())
 }
 
+/// If the working tree is missing on a host that can get its first commit by `renew push`, makes
+/// the problem say so.
 fn with_push_hint(config: &Config, problem: Problem) -> Problem {
     if !config.push.may_start_blank() || !is_missing(&problem) {
         return problem;
@@ -151,7 +160,8 @@ pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool 
     {
         return false;
     }
-    // A plan leaves a repository with one blank commit.
+    // A repository may exist all the same: planning a push leaves one whose only commit is an empty
+    // placeholder (the blank commit).
     let head = open(clients, config, LOCAL_DEADLINE)
         .and_then(|git| git::worktree::position::read(&git, &repo.remote, &repo.branch));
     match head {

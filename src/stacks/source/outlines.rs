@@ -59,21 +59,27 @@ impl Outlines {
     /// with the `record` of a vanished service, if any shares a name. Unrelated stacks share names
     /// such as `db`, so the folder must also mention more than half of the recorded images.
     pub fn take_most_like(&mut self, record: &Record) -> Option<String> {
-        let mut recorded: BTreeSet<String> =
+        // Put the old stack in the notation of an outline. The keys of `topology` name its
+        // top-level volumes and networks.
+        let mut recorded_names: BTreeSet<String> =
             record.services().map(|(key, _)| format!("service {}", key.service)).collect();
-        recorded.extend(record.projects.values().flat_map(|past| past.topology.keys().cloned()));
+        recorded_names
+            .extend(record.projects.values().flat_map(|past| past.topology.keys().cloned()));
         let programs: BTreeSet<String> = record.services().map(program).collect();
+        // Consider the folders that mention more than half of the images, and take the one that
+        // shares the most names.
         let alike =
             self.0.iter().filter(|(_, it)| 2 * it.intersection(&programs).count() > programs.len());
-        let shared = alike.map(|(folder, it)| (it.intersection(&recorded).count(), folder));
+        let shared = alike.map(|(folder, it)| (it.intersection(&recorded_names).count(), folder));
         let folder = shared.filter(|(count, _)| *count > 0).max()?.1.clone();
         self.0.remove(&folder);
         Some(folder)
     }
 }
 
-/// The entry of an outline that stands for the program of a compose service: the last part of its
-/// image's repository, or its own name if compose has named the image.
+/// The entry by which an outline would mention the image of a compose service: `word postgres` for
+/// `docker.io/library/postgres:16`. An image that compose has built and named itself, such as
+/// `wiki-web`, appears in no file, so `service web` stands for it.
 fn program((key, past): (ServiceKey, &ServiceRecord)) -> String {
     if past.image == format!("{}-{}", key.project, key.service) {
         return format!("service {}", key.service);
@@ -100,6 +106,7 @@ pub(super) fn entry_at<'l>(
     listing: &'l Listing,
     links: &BTreeMap<String, PathBuf>,
 ) -> Option<TreeEntry<'l>> {
+    // `follow_links` works on absolute paths, so treat the root of the tree as `/`.
     let target_of = |link: &Path| links.get(link.to_str()?.strip_prefix('/')?).cloned();
     let end = follow_links(&Path::new("/").join(path), target_of)?;
     listing.entry(end.to_str()?.strip_prefix('/')?)

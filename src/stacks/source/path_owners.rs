@@ -25,26 +25,34 @@ use crate::state::repository::{formerly_tracked_files, written_files};
 use crate::state::{Record, StateDir, known_services};
 use crate::sys::disk::fs::real;
 
-/// The owners of paths and compose services.
+/// Says which service owns which path and which compose service.
+///
+/// A *service* is an entry of renew.json, such as `shop`. A *compose service* is an entry of a
+/// compose file, such as `web`, and its `ServiceKey` is its project and its name. Paths are
+/// relative to the root of the working tree. The `Arc`s make copies for the runs cheap.
 #[derive(Debug, Clone, Default)]
 pub struct Ownership {
-    /// The used paths by service name. A folder includes everything below it.
+    /// For each service, the paths that compose reads or containers mount for it. A folder includes
+    /// everything below it.
     used: BTreeMap<String, BTreeSet<String>>,
-    /// The services whose record has each compose service, in configuration order.
+    /// For each compose service, the services whose current release (the deployed version) has it,
+    /// in the order of the configuration.
     recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
-    /// The services that have begun to deploy each compose service, and have not verified it.
+    /// For each compose service, the services that have begun to change it and have not yet
+    /// verified that change.
     begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
-    /// For each compose service that has left git and still has containers, the services that had
-    /// it.
+    /// For each orphan, the services that had it. An orphan is a compose service that git no longer
+    /// declares and that still has containers.
     left: Arc<BTreeMap<ServiceKey, Vec<String>>>,
-    /// The names of the containers whose namespaces or volumes each service shares.
+    /// For each service, the names of the containers whose namespaces or volumes it shares. With
+    /// `network_mode: container:vpn`, the container `vpn` is such a *parent*.
     parents: Arc<BTreeMap<String, BTreeSet<String>>>,
-    /// The mounted files with which each service has failed.
+    /// For each service, the mounted files whose new content was part of a change that failed.
     failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// The configuration file. It always follows the branch, so that a push can fix a broken one.
     config: Option<PathBuf>,
-    /// The paths that are mounted by containers of services which have left the configuration.
-    /// These paths move only if a present service uses them too.
+    /// The paths that are mounted by containers of services which were removed from the
+    /// configuration. Such a path is checked out only if a configured service uses it too.
     kept: BTreeSet<String>,
     /// The paths that containers can write.
     writable: Arc<WritableMounts>,
@@ -65,21 +73,28 @@ pub struct FailedFile {
     pub good_commit: String,
 }
 
-/// Lists the mounted paths that differ between the current release of a service and its quarantined
-/// (failed) versions.
+/// Lists the mounted paths whose new content may have made a change of a service fail.
+///
+/// If `web` failed with a new `nginx.conf` and was rolled back, the record has two versions of
+/// `web`: the good one in the current release, and the failed one in *quarantine*, which keeps it
+/// from being deployed again. The result has each path that both mount with different content.
 pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
     let mut files = Vec::new();
     for (key, good) in record.services() {
-        let entry = record.last_quarantine(&key);
-        let own = entry.filter(|it| it.is_culprit() && it.until.is_none() && it.holds());
-        let Some(entry) = own else { continue };
-        for (path, oid) in &entry.target.files {
+        let failure = record.last_quarantine(&key);
+        // Blame the files only if this compose service failed itself, and was not just rolled back
+        // with another (`is_culprit`), if no retry is planned (`until`), and if the failed version
+        // was not deployed again after all (`holds`).
+        let own_failure = failure.filter(|it| it.is_culprit() && it.until.is_none() && it.holds());
+        let Some(failure) = own_failure else { continue };
+        // `files` maps each mounted path to the git object id of its content.
+        for (path, oid) in &failure.target.files {
             if good.files.get(path).is_some_and(|good| good != oid) {
                 files.push(FailedFile {
                     service: service.to_owned(),
                     key: key.clone(),
                     path: path.clone(),
-                    failed_commit: entry.commit.clone(),
+                    failed_commit: failure.commit.clone(),
                     good_commit: good.files_commit(&record.commit).to_owned(),
                 });
             }
@@ -89,45 +104,59 @@ pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
 }
 
 impl Ownership {
-    /// Reads the owners from the records.
+    /// Builds the map from the records of the services.
     ///
-    /// A service that never ran is assumed to use the folders of its compose files, and what the containers
-    /// from there mount. A service that is not meant for this host uses nothing, since no run would ever
-    /// move its paths.
+    /// A service that never ran has no paths in its record. It is assumed to use the folders of its
+    /// compose files, and whatever is mounted by the containers that compose has made there. A
+    /// service that is not meant for this host uses nothing, since no run would ever check out its
+    /// paths.
     pub fn read(
         clients: &Clients<'_>,
         config: &Config,
         git: &Git<'_>,
         state: &StateDir,
     ) -> Ownership {
-        let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
-        all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
+        let mut ownership = Ownership { config: config_path(config, git), ..Ownership::default() };
+        // Services that were removed from renew.json may still have containers, whose files must
+        // not change. `left_running` lists those that an earlier pass has noted.
+        ownership
+            .kept
+            .extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
+        // Find further removed services by comparing the configuration with the stored list of
+        // service names. A service that goes on under a new name (its heir) is not among them.
         let former = known_services::former_with_heirs(
             state,
             &config.path,
             &config.identifying_files(),
             &config.heirs(),
         );
-        let (mut writable, mut released) = (WritableMounts::default(), BTreeMap::new());
+        // The second value collects, for each service, the paths that its current release mounts.
+        let (mut writable, mut mounted_by_release) = (WritableMounts::default(), BTreeMap::new());
         for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
             let record = state.record(name).unwrap_or_default();
             writable.add_recorded(name, &record, git.top());
-            all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+            ownership
+                .kept
+                .extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
+        // Now add the configured services that are meant for this host.
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
             if !record.quarantine.is_empty() {
-                all.set_failed(name, failed_files(name, &record));
+                ownership.set_failed(name, failed_files(name, &record));
             }
-            all.add_parents(name, &record);
-            // After a rollback, the release mounts files that git may have dropped.
+            ownership.add_parents(name, &record);
+            // Count all that the current release mounts as used. After a rollback, that may include
+            // files which the branch no longer has.
             let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned());
             let mounted = BTreeSet::from_iter(mounted);
-            all.add(name, mounted.clone());
-            released.insert(name, mounted);
+            ownership.add(name, mounted.clone());
+            mounted_by_release.insert(name, mounted);
             writable.add_recorded(name, &record, git.top());
             let Record { mut paths, projects, attempts, left, .. } = record;
+            // The service has never run, so guess its paths. It may have containers from a manual
+            // `docker compose up`.
             if paths.is_empty() {
                 paths = folders(service, git.base());
                 let mounts = mounts_from(clients, &paths, git.top());
@@ -136,38 +165,54 @@ impl Ownership {
                     mounts.iter().filter(|it| it.writable).map(|it| real(it.source.as_ref()));
                 writable.add(name, sources, git.top());
             }
-            all.add(name, paths);
+            ownership.add(name, paths);
+            // Enter the service as an owner of its compose services: those of its current release,
+            // then its orphans (`left`), then those with an unverified change (`attempts`).
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut ownership.recorded)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
             for (project, past) in left {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.left).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut ownership.left)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
             for (project, services) in attempts {
                 for compose_service in services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.begun).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut ownership.begun)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
         }
+        // A tracked file that a container has written, such as `acme.json`, is data, and must stay
+        // protected after its mount is dropped. So count the files that earlier passes have found
+        // written as writable, including those that git has removed since (`written_over`). If the
+        // writer still mounts the file, the mode of that mount decides instead.
         let mut written = written_files::load(state);
         let formerly_tracked = formerly_tracked_files::load(state)
             .into_iter()
             .filter(|(_, it)| it.written_over.is_some());
         written.extend(formerly_tracked.map(|(path, file)| (path, file.services)));
         writable.add_former(written, |service, path| {
-            released.get(service).is_some_and(|mounted| covers(mounted, path))
+            mounted_by_release.get(service).is_some_and(|mounted| covers(mounted, path))
         });
-        Ownership { writable: Arc::new(writable), ..all }
+        Ownership { writable: Arc::new(writable), ..ownership }
     }
 
-    /// Returns a copy without the paths of other services, for a run that moves nothing.
+    /// Returns a copy for a run of `service` that checks out no file. It lacks the paths that other
+    /// services use, including removed services, and has everything else.
     #[must_use]
     pub fn narrowed_to(&self, service: &str) -> Ownership {
         let used = [(service.to_owned(), self.paths(service))].into_map();
@@ -192,10 +237,11 @@ impl Ownership {
         Arc::clone(&self.writable)
     }
 
-    /// Adds the `sources` of a service's writable mounts, as [`WritableMounts::add`] does.
+    /// Notes that a service can write at `sources`, the host paths of its writable mounts. Those
+    /// that are not inside the working tree at `top` are ignored.
     pub fn add_writable(&mut self, service: &str, sources: Vec<PathBuf>, top: &Path) {
-        // The runs of a round share the list. Copy it only for a new entry, which a service without
-        // changes never has.
+        // Several runs share the list, so `make_mut` copies it. Call that only for a new entry,
+        // which a service without changes never has.
         for source in sources {
             let path = inside(&source.to_string_lossy(), top);
             if path.is_some_and(|path| !self.writable.writers(&path).contains(service)) {
@@ -204,8 +250,9 @@ impl Ownership {
         }
     }
 
-    /// Notes the containers whose namespaces or volumes the containers in a `record` share.
+    /// Notes the parents of a service: the containers whose namespaces or volumes it shares.
     pub fn add_parents(&mut self, service: &str, record: &Record) {
+        // Look at the current release, and at the versions that unverified changes are deploying.
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
         for version in record.services().map(|(_, past)| past).chain(begun) {
             for parent in named_parents(&version.definition["service"]) {
@@ -228,7 +275,7 @@ impl Ownership {
         sharing.map(|(service, _)| service.clone()).collect()
     }
 
-    /// The files with which services other than this one have failed.
+    /// Lists the files that were part of a failed change of any service other than this one.
     pub fn failed_for_others(&self, service: &str) -> Vec<FailedFile> {
         self.failed.values().flatten().filter(|file| file.service != service).cloned().collect()
     }
@@ -239,32 +286,32 @@ impl Ownership {
         overlaps(&files.map(|file| file.path.clone()).collect(), path)
     }
 
-    /// Replaces the failed files of a service. If the list changes, returns the other services that
-    /// use a file of the old or the new list.
+    /// Replaces the failed files of a service, and returns the other services that this affects:
+    /// those that use a file of the old or the new list. If the list is unchanged, that is none.
     pub fn set_failed(&mut self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
         let before = Arc::make_mut(&mut self.failed).insert(service.to_owned(), files.clone());
-        let (before, mut others) = (before.unwrap_or_default(), BTreeSet::new());
+        let (before, mut affected) = (before.unwrap_or_default(), BTreeSet::new());
         for file in before.iter().chain(&files).filter(|_| before != files) {
             let users = self.used.iter().filter(|(_, used)| overlaps(used, &file.path));
-            others.extend(users.map(|(name, _)| name.clone()).filter(|name| name != service));
+            affected.extend(users.map(|(name, _)| name.clone()).filter(|name| name != service));
         }
-        others
+        affected
     }
 
-    /// The services whose record has a compose service, in the order of the configuration.
+    /// The services whose current release has a compose service, in the order of the configuration.
     pub fn recorded_owners(&self, compose_service: &ServiceKey) -> &[String] {
         self.recorded.get(compose_service).map_or(&[], Vec::as_slice)
     }
 
-    /// The services that own the containers of a compose service: [`Ownership::recorded_owners`],
-    /// or else the services that have started it for the first time and not yet verified it. An
-    /// orphan belongs to the service that had it.
+    /// The services that own the containers of a compose service. These are the services whose
+    /// current release has it. If there are none, they are those that are deploying it for the
+    /// first time, or else those that had it before it became an orphan.
     pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
         let owners = self.recorded.get(compose_service).or(self.begun.get(compose_service));
         owners.or(self.left.get(compose_service)).map_or(&[], Vec::as_slice)
     }
 
-    /// Adds the paths that a service uses at the target.
+    /// Adds the paths that a service uses, for example those of its stacks in the new commit.
     pub fn add(&mut self, service: &str, paths: BTreeSet<String>) {
         self.used.entry(service.to_owned()).or_default().extend(paths);
     }
@@ -279,7 +326,9 @@ impl Ownership {
         self.used.get(service).is_some_and(|used| covers(used, path))
     }
 
-    /// Returns true if a path follows the branch without waiting for a service.
+    /// Returns true if a changed path may be checked out at once, without waiting for the run of a
+    /// service. That holds for the configuration file, and for a path that no service uses, not
+    /// even a removed one.
     pub fn is_free(&self, change: &Move) -> bool {
         let path = &change.path;
         self.config.as_deref() == Some(Path::new(path))
@@ -293,18 +342,21 @@ impl Ownership {
     }
 }
 
-/// Returns true if `path` is in `used` or lies below one of its entries.
+/// Returns true if `path` is in `used` or lies below one of its entries. The empty entry stands for
+/// the whole working tree.
 pub fn covers(used: &BTreeSet<String>, path: &str) -> bool {
     used.contains("")
         || Path::new(path).ancestors().any(|part| used.contains(part.to_string_lossy().as_ref()))
 }
 
-/// Returns true if a changed path is covered by `used`, or contains one of its entries. The latter
-/// is a submodule, which moves as a whole.
+/// Returns true if the changed path `change` affects any path in `used`: it is one of them, lies
+/// below one, or lies above one. The last case is for submodules, which git lists as one change: a
+/// change of `lib` affects a service that mounts `lib/nginx.conf`.
 pub fn overlaps(used: &BTreeSet<String>, change: &str) -> bool {
     covers(used, change) || used.iter().any(|path| Path::new(path).starts_with(change))
 }
 
+/// The folders of a service's compose files. `base` is the path of `repo.dir` in the working tree.
 fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
     let mut folders = BTreeSet::new();
     for file in service.stacks.iter().flatten() {
@@ -314,7 +366,8 @@ fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
     folders
 }
 
-/// The mounts of the containers which compose has made in some `folders` of the tree at `top`.
+/// Asks the engine for the mounts of the containers whose compose project directory is one of the
+/// `folders`. `top` is the root of the working tree.
 fn mounts_from(
     clients: &Clients<'_>,
     folders: &BTreeSet<String>,

@@ -24,6 +24,7 @@ pub fn follows_branch(config: &Config, git: &Git<'_>) -> Result<bool, Problem> {
     if let Some(follow) = config.push.follow {
         return Ok(follow != PushFollow::Push);
     }
+    // Without `push.follow`, a host that takes pushes follows the branch only if it has a remote.
     let takes_pushes =
         config.push.listen.is_some() || pushed::load(&StateDir::at(&config.state_dir))?.is_some();
     Ok(!takes_pushes || git::push::incoming::has_remote(git, &config.repo.remote)?)
@@ -34,7 +35,8 @@ pub fn has_upstream(config: &Config, position: &TreePosition) -> bool {
     position.upstream.is_some() && config.push.follow != Some(PushFollow::Push)
 }
 
-/// Makes the remote branch readable for a plan; `None` if the host follows no branch.
+/// Fetches the remote branch for a plan, which only reads it. Returns `None` if the host follows no
+/// branch.
 ///
 /// # Errors
 /// As [`git::remote::fetch::preview`].
@@ -61,15 +63,20 @@ pub fn wanted(
     tip: Commit,
     push: Option<&PushedCommit>,
 ) -> Result<Commit, Problem> {
+    // `tip` stands for a remote branch if one was fetched before (`upstream`), or if it is not just
+    // HEAD, as when a plan has previewed the branch.
     let has_branch = config.push.follow != Some(PushFollow::Push)
         && (position.upstream.is_some() || tip != position.head);
-    // The commit is gone if the repository was cloned anew.
+    // Ignore the push if the host follows only the branch, or if the pushed commit is gone because
+    // the repository was cloned anew.
     let push = match push.filter(|_| config.push.follow != Some(PushFollow::Branch)) {
         Some(push) if push.commit == position.head.id || git.commit(&push.commit)?.is_some() => {
             push
         }
         Some(_) | None => return Ok(if has_branch { tip } else { position.head.clone() }),
     };
+    // The push stays the target if there is no branch, if the branch is still where it was at the
+    // time of the push (`base`), or if the push contains all of the branch.
     let remains = !has_branch
         || push.base.as_ref() == Some(&tip.id)
         || git::fast_forward::is_ancestor(git, &tip.id, &push.commit)?;
@@ -91,6 +98,7 @@ pub fn end_if_overtaken(
     let Some(push) = pushed::load(state)? else { return Ok(()) };
     let has_caught_up =
         position.upstream.as_ref() == Some(target) && config.push.follow != Some(PushFollow::Push);
+    // Keep the push while it is the target, unless the branch has arrived at that very commit.
     if target.id == push.commit && !has_caught_up {
         return Ok(());
     }

@@ -70,14 +70,18 @@ impl Repository<'_> {
     /// # Errors
     /// As [`Repository::lock`].
     pub fn lock_or_wait(&self, wait: &mut LockWait) -> Resumable<Lock> {
+        // Outside the daemon there is no worker to keep free, so simply block.
         if self.doorbell.is_none() {
             return Ok(self.lock()?);
         }
+        // On the first try only, block for a moment.
         if !wait.has_begun()
             && let Ok(lock) = self.take(WORKER_WAIT)
         {
             return Ok(self.recover(lock));
         }
+        // `?` parks the pass while the lock is busy. Once waiting is of no use, one last try gives
+        // either the lock or the error to report.
         let taken = self.take_or_park(wait)?.map_or_else(|| self.take(Duration::ZERO), Ok);
         Ok(self.recover(taken.map_err(|error| self.explain(&error))?))
     }
@@ -87,8 +91,9 @@ impl Repository<'_> {
         self.take_or_park(wait).map(drop)
     }
 
-    /// Takes the lock without blocking, or halts the pass so that it tries again later. Returns
-    /// `None` if waiting longer is of no use.
+    /// Takes the lock without blocking. If it is busy, returns a `Halt`, which parks the pass until
+    /// its next try. Returns `None` if waiting longer is of no use: the timeout is over, renew is
+    /// asked to stop, or the lock file cannot be used. `wait` remembers when the waiting began.
     fn take_or_park(&self, wait: &mut LockWait) -> Resumable<Option<Lock>> {
         let waits = (self.clock, self.cancel);
         let Some(doorbell) = self.doorbell else {
@@ -97,6 +102,8 @@ impl Repository<'_> {
                 taken => Ok(taken.ok()),
             };
         };
+        // `Ok(None)` means that the lock is busy, and that the doorbell will ring when it is
+        // released.
         let taken = self.with_lock_file(|path, files| Lock::take_or_ring(path, files, doorbell));
         if matches!(taken, Ok(None))
             && let Some(left) = wait.left(self.lock_timeout, waits)
@@ -110,16 +117,22 @@ impl Repository<'_> {
         StateDir::at(self.state_dir)
     }
 
+    /// Returns the scan that notes containers which have started on a half-written (*torn*) file.
     pub(super) fn witness<'w>(&'w self, lock: &'w Lock) -> TornFileScan<'w> {
         TornFileScan { clients: self.clients, state: self.state(), git: self.git, lock }
     }
 
+    /// Cleans up after a killed run, now that the `lock` is held, and hands the lock back.
     fn recover(&self, lock: Lock) -> Lock {
         self.clean_up_after(self.child_record);
+        // A background download notes its git process in a file of its own. If that file exists and
+        // nobody holds the download lock, the renew that started the download was killed.
         let download = self.state().running_download();
         if download.exists() && self.state().lock_download().is_ok_and(|lock| lock.is_some()) {
             self.clean_up_after(&download);
         }
+        // A checkout was interrupted. Note the containers on its half-written files before these
+        // files are removed, so that the containers are recreated later.
         if git::worktree::partial_checkout::exists(self.git) {
             let witness = |torn: &[PathBuf]| self.witness(&lock).note(torn);
             let recover =
@@ -132,7 +145,8 @@ impl Repository<'_> {
         lock
     }
 
-    /// Ends the git that a killed run has noted in `record`, and removes what it left.
+    /// Ends the git process that a killed run has noted in the file `record`, and removes its
+    /// leftovers, such as lock files. Does nothing if there is no such file.
     fn clean_up_after(&self, record: &Path) {
         if let Some(since) = ChildRecord::made_at(record) {
             if ChildRecord::end(record, TERMINATE_TIMEOUT, self.clock) {
@@ -147,6 +161,7 @@ impl Repository<'_> {
         self.git.git_dir().join(git::locks::LOCK_FILE)
     }
 
+    /// Turns a failure to take the lock into a problem for the user.
     fn explain(&self, error: &LockError) -> Problem {
         let path = self.lock_path();
         match error {
@@ -165,7 +180,8 @@ impl Repository<'_> {
         }
     }
 
-    /// Runs `work` under the caller's lock, and retries it after a stale git lock or damage.
+    /// Runs `work` under the caller's lock. If it fails on a stale lock file of git or on damaged
+    /// objects, repairs that and runs it again.
     ///
     /// # Errors
     /// Returns the error of `work` if no repair helps.
@@ -201,8 +217,11 @@ impl Repository<'_> {
         })
     }
 
-    /// Takes the lock as the tree's owner. If the repository is distrusted or the owner lacks
-    /// permission, locks a file in the state directory instead, so that healing still works.
+    /// Calls `take` with the path of the lock file and the user to create it as.
+    ///
+    /// That is normally a file in the git directory, and the tree's owner. If the repository is
+    /// distrusted (others could have written it), or git runs as another user who lacks permission,
+    /// it is a file of renew's own in the state directory, so that healing still works.
     fn with_lock_file<T>(
         &self,
         take: impl Fn(&Path, Files) -> Result<T, LockError>,

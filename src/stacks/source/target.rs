@@ -49,8 +49,8 @@ pub struct TargetChoice {
     pub target: Commit,
     /// The paths in which the working tree differs from the target, if already listed.
     pub differences: Option<Arc<Vec<Move>>>,
-    /// The tracked files that were written in a writable mount and stay as they are. `None` until
-    /// they have been taken out of `differences`.
+    /// The tracked files that a container has written, and that stay as they are. `None` until they
+    /// have been taken out of `differences`.
     pub(crate) kept: Option<Arc<Vec<Move>>>,
     /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
@@ -76,8 +76,9 @@ impl TargetChoice {
     ) -> Result<TargetChoice, Problem> {
         let choice =
             TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
-        // A choice without differences is a fallback already. Any other may have untracked files
-        // before its move failed, and those must not be overwritten from the fallback.
+        // A choice without differences is a fallback already. Any other may have taken files such
+        // as `.env` out of the index before its checkout failed. The fallback commit may still
+        // track those, and must not overwrite them.
         if self.differences.is_none() {
             return Ok(choice);
         }
@@ -85,6 +86,8 @@ impl TargetChoice {
         Ok(TargetChoice { formerly_tracked, ..choice })
     }
 
+    /// Makes `fallback` the target, with `refused` as the reason. Without a fallback, fails with
+    /// it.
     fn from_fallback(
         state: &StateDir,
         position: &TreePosition,
@@ -124,13 +127,16 @@ pub fn fetch_and_choose(
     let (remote, branch) = (&repo.remote, &repo.branch);
     let read_position =
         || repository.with_repair(lock, |git| git::worktree::position::read(git, remote, branch));
-    // Try the shortcut for a clean, up-to-date ("settled") tree only if no move is expected. The
-    // proof may take a walk over all files, and a tree that has to move is walked anyway.
+    // Try the shortcut for a clean, up-to-date ("settled") tree only if no checkout is expected.
+    // One is expected if files of the service are known to differ from the target (`is_touched`),
+    // or the remote has a new commit. The proof may take a walk over all files, and a tree that has
+    // to move is walked anyway.
     let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
     let settled =
         if has_to_move { None } else { clean_tree::position(config, state, repository.git) };
     let was_settled = settled.is_some();
     let mut position = settled.map_or_else(read_position, Ok)?;
+    // Do not fetch in the pass of a `renew push`, or on a host that follows only pushes.
     let fetches = clients.trigger != PUSH_TRIGGER
         && (pushed::has_upstream(config, &position)
             || pushed::follows_branch(config, repository.git)?);
@@ -145,6 +151,7 @@ pub fn fetch_and_choose(
         position = read_position()?;
     }
     check_branch(repository.git, &position, branch)?;
+    // `upstream` is the commit of the remote branch at the last fetch.
     let wanted = position.upstream.as_ref().unwrap_or(&position.head);
     // A settled tree does not differ from its own HEAD.
     let differences = (was_settled && *wanted == position.head).then(Vec::new);
@@ -155,8 +162,8 @@ pub fn fetch_and_choose(
         choice.or_else(|problem| stay_after(problem, config, state, repository.git, &position))?;
     // Store the target with its tree id, which spares the next pass a git process.
     let Commit { id, tree } = &choice.target;
-    // A stored commit is not validated again, so it must be neither refused nor listed only in
-    // part.
+    // A stored commit is not validated again. So do not store one that was itself refused, or whose
+    // list of paths lacks a submodule that could not be fetched.
     let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
     let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
     if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
@@ -184,9 +191,9 @@ fn stay_after(
     TargetChoice::from_fallback(state, position, fallback.as_ref(), problem)
 }
 
-/// Records that the target passed the deploy rules, once the tree follows it. The entry is kept up
-/// to date after the rules are switched off, because they may be switched on again. Also forgets a
-/// `renew push` that the branch has overtaken.
+/// Stores the target as the last accepted commit, once the working tree has followed it. That
+/// happens under deploy rules, and goes on after they are switched off, because they may be
+/// switched on again. Also forgets a `renew push` that the branch has overtaken.
 pub fn save_accepted(config: &Config, state: &StateDir, lock: &Lock, choice: &TargetChoice) {
     // If the branch has grown since a restore of data, the restore has not set the repository back,
     // and `moved_back_after_restore` has nothing left to guard against.
@@ -258,13 +265,14 @@ pub fn choose_commit(
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
     let refuse = |problem| TargetChoice::from_fallback(state, position, fallback.as_ref(), problem);
-    // A commit from `renew push` has passed the rules on arrival, so it is not checked again. The
-    // branch need not build on it: a fast-forward counts from the commit accepted before the push.
-    let last = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
+    // A commit from `renew push` has passed the rules on arrival, so it is not checked again, nor
+    // is the commit that was accepted last. The branch need not build on a push: a fast-forward
+    // counts from the commit that was accepted before it.
+    let fast_forward_base = push.and_then(|push| push.accepted.as_deref()).or(accepted.as_deref());
     if has_rules(config)
         && push.is_none_or(|push| push.commit != wanted.id)
         && accepted.as_ref() != Some(&wanted.id)
-        && let Err(problem) = may_deploy(config, git, &wanted, last)
+        && let Err(problem) = may_deploy(config, git, &wanted, fast_forward_base)
     {
         return refuse(problem);
     }
@@ -273,6 +281,8 @@ pub fn choose_commit(
     {
         return refuse(problem);
     }
+    // In the next steps, a fault of the commit or of the working tree is a refusal, after which the
+    // pass goes on with the fallback. Any other failure is returned as an error.
     let listing = match check_commit(config, state, git, &wanted) {
         Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
         listed => listed?,
@@ -282,6 +292,7 @@ pub fn choose_commit(
         Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
     };
+    // Files that the commit removes and ignores stay on the host, and are no differences.
     let formerly_tracked =
         match FormerlyTracked::at(config, state, git, &wanted, fallback.as_ref(), &differences) {
             Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
@@ -315,6 +326,8 @@ fn moved_back_after_restore(
     position: &TreePosition,
     wanted: &Commit,
 ) -> Result<Option<Problem>, Problem> {
+    // `tip` is where the branch was when the data of `service` was restored. There is nothing to
+    // refuse if the wanted commit is checked out already.
     let Some((tip, service)) = commits::restored(state).filter(|_| position.head != *wanted) else {
         return Ok(None);
     };
@@ -409,8 +422,10 @@ pub fn incoming_config(clients: &Clients<'_>, config: &Config) -> Result<Option<
     let path = path.to_string_lossy().into_owned();
     let Some(incoming) = fetched.git.content_at(&choice.target.id, &path)? else { return Ok(None) };
     let present = read_bounded(&config.path, FILE_BYTES_MAX).unwrap_or_default();
-    let moves = incoming != present && git::objects::tracked::list(&git)?.has(Path::new(&path));
-    Ok(moves.then_some(incoming))
+    // A sync replaces the file only if git tracks it.
+    let would_change =
+        incoming != present && git::objects::tracked::list(&git)?.has(Path::new(&path));
+    Ok(would_change.then_some(incoming))
 }
 
 /// Returns the path of the configuration file within the repository, if it lies there.

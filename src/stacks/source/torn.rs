@@ -30,8 +30,11 @@ pub(super) struct TornFileScan<'a> {
 }
 
 impl TornFileScan<'_> {
-    /// Looks for torn files among the `differences` of a tree on its way between two `commits`.
+    /// Looks for torn files among the `differences` between the working tree and the commit to
+    /// deploy, and notes their containers. `commits` are the checked-out commit and that one.
     pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
+        // A file that looks cut short is not torn if it is simply the version of one of these two
+        // commits, or of a deployed release.
         let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
         match git::worktree::torn::among(self.git, differences, commits) {
             Ok(torn) => self.note(&torn),
@@ -39,7 +42,7 @@ impl TornFileScan<'_> {
         }
     }
 
-    /// Notes the containers on the `torn` files, and forgets the files whose containers are gone.
+    /// Notes the containers that have started on the `torn` files. A failure is only logged.
     pub fn note(&self, torn: &[PathBuf]) {
         if let Err(problem) = self.try_note(torn) {
             log::warn!("cannot look for containers on damaged files: {problem}");
@@ -53,12 +56,12 @@ impl TornFileScan<'_> {
             return Ok(());
         }
         let engine = clients.engine()?;
-        let (containers, mut all) = (engine.all_compose_containers()?, known.clone());
+        let (containers, mut entries) = (engine.all_compose_containers()?, known.clone());
         for file in torn {
             let path = file.strip_prefix(top).unwrap_or(file).to_string_lossy();
             // A file is noted only once, so that its containers are recreated only once even if the
             // file cannot be repaired.
-            let is_known = all.iter().any(|it| it.path == path && it.is_in(top));
+            let is_known = entries.iter().any(|it| it.path == path && it.is_in(top));
             let Some(mut entry) = TornFile::at(top, &path).filter(|_| !is_known) else { continue };
             for container in containers.iter().filter(|it| mounts(it, top, file)) {
                 let (seen, now) = (engine.inspect(&container.id)?, clients.clock.now());
@@ -67,12 +70,14 @@ impl TornFileScan<'_> {
                     entry.containers.insert(container.id.0.clone());
                 }
             }
-            all.extend((!entry.containers.is_empty()).then_some(entry));
+            entries.extend((!entry.containers.is_empty()).then_some(entry));
         }
-        all.retain(|file| {
+        // Keep an entry while its file is not yet repaired (`is_in`), or one of its containers
+        // exists.
+        entries.retain(|file| {
             file.is_in(top) || containers.iter().any(|it| file.containers.contains(&it.id.0))
         });
-        if all == known { Ok(()) } else { torn_files::save(state, lock, all) }
+        if entries == known { Ok(()) } else { torn_files::save(state, lock, entries) }
     }
 }
 
@@ -93,15 +98,19 @@ fn mounts(container: &Container, top: &Path, file: &Path) -> bool {
     sources.any(|source| source.starts_with(top) && file.starts_with(source))
 }
 
-/// Returns true if the engine has started a container again since a file was `written`. A first start
-/// does not count: a program may empty its own file when it stops, and would be recreated for ever.
+/// Returns true if the engine has started the container `seen` again since a file was `written`. A
+/// first start does not count: a program may empty its own file when it stops, and would be
+/// recreated for ever.
 ///
 /// A board without a clock boots in the past, so its times cannot be compared. But if the file is
 /// from before the boot, every running container has started after it was written.
 fn has_started_on(seen: &Inspected, written: DateTime<Utc>, now: DateTime<Utc>) -> bool {
     let booted = host_booted_at(now);
+    // A time in the future is from before the boot too: the clock has gone back since.
     let is_from_before_boot = !(booted..=now).contains(&written);
     let has_started_since = |time| seen.started_at.is_some_and(|started| started >= time);
+    // In the second case, `finished_at` shows that the container has stopped before, so that its
+    // last start was not its first.
     is_from_before_boot && (seen.has_process() || has_started_since(booted))
         || seen.finished_at.is_some() && has_started_since(written)
 }

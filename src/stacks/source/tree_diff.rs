@@ -36,6 +36,7 @@ pub(super) struct DiffMemory {
     written: WrittenMemory,
 }
 
+/// How far the comparison with the target has got.
 #[derive(Default)]
 enum Known {
     #[default]
@@ -58,7 +59,7 @@ pub struct Differences {
 }
 
 impl DiffMemory {
-    /// Begins with what was found when the target was chosen.
+    /// Starts the cache with the differences that were listed when the target was chosen, if any.
     pub fn of(choice: &TargetChoice) -> DiffMemory {
         let known = match (choice.differences.clone(), choice.kept.clone()) {
             (Some(moves), Some(kept)) => Known::Sorted(Differences { moves, kept }),
@@ -70,6 +71,7 @@ impl DiffMemory {
 }
 
 impl Differences {
+    /// All differing paths, whether they are to be checked out or stay.
     pub fn all(&self) -> impl Iterator<Item = &Move> {
         self.moves.iter().chain(self.kept.iter())
     }
@@ -79,10 +81,13 @@ impl TreeDiff<'_> {
     /// Returns all paths that differ from the target.
     pub(super) fn get(&self) -> Result<Differences, Problem> {
         let target = &self.choice.target;
+        // Put `Failed` into the cache first, so that it remains there if a `?` below returns.
         let found = match self.replace(Known::Failed) {
             Known::Sorted(known) => known,
             Known::Listed(listed) => self.sort(target, listed)?,
             Known::Nothing | Known::Failed => {
+                // Ask git. `adjust` protects the files that were taken out of git and stay on the
+                // host, and `sort` sets the written files apart.
                 let listed = git::worktree::differences::list(self.git, target)?;
                 self.sort(target, Arc::new(self.choice.formerly_tracked.adjust(self.git, listed)))?
             }
@@ -91,8 +96,8 @@ impl TreeDiff<'_> {
         Ok(found)
     }
 
-    /// Like `get`, for callers that only ask a question: it returns no paths after an error, and
-    /// does not try a failing git again. The error is reported when files are to move.
+    /// Like `get`, but returns no paths after an error, and does not try a failing git again. It is
+    /// for callers that change nothing. The error is reported when files are to be checked out.
     pub(super) fn get_or_none(&self) -> Differences {
         if matches!(self.memory.borrow().known, Known::Failed) {
             return Differences::default();
@@ -115,6 +120,7 @@ impl TreeDiff<'_> {
         target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
     }
 
+    /// Puts `known` into the cache, and returns what was there.
     fn replace(&self, known: Known) -> Known {
         std::mem::replace(&mut self.memory.borrow_mut().known, known)
     }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The paths that did not move.
+/// The paths that have not yet been checked out from the target commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Unmoved(pub BTreeSet<String>);
 
@@ -26,8 +26,10 @@ impl Unmoved {
         files.keys().any(|path| self.touches(path))
     }
 
-    /// Returns the object ids that a container created now would mount: those of `past` for
-    /// unmoved paths, and the `declared` ones for the rest.
+    /// Returns the git object id of each mounted path, as a container created now would see it.
+    ///
+    /// `declared` has the ids in the target, and `past` those in the deployed release. An unmoved
+    /// path gets its id from `past`, and is left out if it has none there.
     pub fn files_on_disk(
         &self,
         declared: &BTreeMap<String, String>,

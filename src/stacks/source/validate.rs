@@ -46,10 +46,14 @@ pub fn clone_check(config: &Config) -> impl Fn(&Listing) -> Result<(), Problem> 
 /// # Errors
 /// `state_in_commit`.
 pub fn refuse_state(state_dir: &Path, top: &Path, listing: &Listing) -> Result<(), Problem> {
+    // Resolve links in the parent only, since the state directory itself may not exist yet.
     let real = state_dir.parent().and_then(|above| std::fs::canonicalize(above).ok());
     let real = real.zip(state_dir.file_name()).map(|(above, name)| above.join(name));
     let real = real.as_deref().unwrap_or(state_dir);
+    // No commit can reach a state directory outside the working tree.
     let Ok(below) = real.strip_prefix(top) else { return Ok(()) };
+    // For a state directory `var/state`, the commit may have `var` only as a folder, and may not
+    // have `var/state` at all.
     let in_the_way = below.ancestors().find(|above| {
         let entry = above.to_str().and_then(|above| listing.entry(above));
         entry.is_some_and(|entry| *above == below || entry.kind != EntryKind::Folder)

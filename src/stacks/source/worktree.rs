@@ -144,7 +144,7 @@ impl<'a> Worktree<'a> {
         TreeMemory { position: self.position.into_inner(), ownership, diff }
     }
 
-    /// Takes back the `memory` of an earlier `Worktree` for the same target, after a wait.
+    /// Restores what `into_memory` has kept, when a pass goes on with the same target after a wait.
     pub fn recall(&self, memory: TreeMemory) {
         self.position.replace(memory.position);
         self.ownership.replace(memory.ownership);
@@ -157,9 +157,6 @@ impl<'a> Worktree<'a> {
     }
 
     /// Returns the choice of target, updated by the moves so far, for other passes to reuse.
-    ///
-    /// # Errors
-    /// Fails if git cannot compare the files.
     pub fn remaining(&self) -> Result<TargetChoice, Problem> {
         let mut choice = self.choice.clone();
         choice.position = self.position();
@@ -168,7 +165,7 @@ impl<'a> Worktree<'a> {
         Ok(choice)
     }
 
-    /// Spares later passes a git process, if the whole tree has arrived at the remote's commit.
+    /// If the tree equals the remote's commit, stores that, so later passes can skip `git status`.
     pub fn remember_if_clean(&self) {
         let TreePosition { head, upstream, .. } = &self.position();
         let has_arrived = *head == self.choice.target && upstream.as_ref() == Some(head);
@@ -198,31 +195,31 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow_mut().set_failed(service, files)
     }
 
-    /// Moves every path that no service uses. Returns true if the configuration file moved.
-    /// If all services are only observed, nothing moves unless that file changes.
-    ///
-    /// # Errors
+    /// Moves the branch, and each path that no service uses. Returns true if renew.json moved. If
+    /// all services are only observed (never changed), nothing moves unless that file changes.
     /// Fails if `check` refuses, an untracked file is in the way, or git fails.
     pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
+        // `kept` are the written files that stay as they are, whichever service runs.
         let Differences { moves: changes, kept } = self.diff().get()?;
         self.diff().store_written(lock);
         if let Some(repository) = &self.repository {
+            // Note containers that started on a file damaged by a power cut, before it is repaired.
             let commits = [&self.choice.position.head, &self.choice.target];
             repository.witness(lock).find(&changes, commits);
         }
         let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));
-        let (denied, moving): (Vec<&Move>, Vec<&Move>) =
+        let (immovable, moving): (Vec<&Move>, Vec<&Move>) =
             free.into_iter().partition(|change| change.cannot_move());
-        staying.extend(denied.iter().copied().chain(kept.iter()));
+        staying.extend(immovable.iter().copied().chain(kept.iter()));
         let config = target::config_path(self.config, self.git);
         let config_moves =
             moving.iter().any(|change| config.as_deref() == Some(Path::new(&change.path)));
         if self.only_observes() && !config_moves {
             return Ok(false);
         }
-        let behind = self.position.borrow().head != self.choice.target;
-        if let Some(change) = denied.first().filter(|_| behind) {
+        let is_branch_behind = self.position.borrow().head != self.choice.target;
+        if let Some(change) = immovable.first().filter(|_| is_branch_behind) {
             let why = match change.is_contested() {
                 true => "it had left git, and this host has other content",
                 false if change.written.is_some() => "it was written on this host",
@@ -230,9 +227,10 @@ impl<'a> Worktree<'a> {
             };
             log::warn!("{} does not follow git: {why}", change.path);
         }
+        // Written and ignored files that the target removes leave the index, but stay on disk.
         let removed = self.diff().removed_data();
         let untracks = !removed.is_empty() || !self.choice.formerly_tracked.leaving.is_empty();
-        if behind || !moving.is_empty() || untracks {
+        if is_branch_behind || !moving.is_empty() || untracks {
             check(self, &self.choice.target, &moving)?;
             self.untrack(lock, &removed)?;
             let saved = self.move_tree(self.git, &moving, &staying)?;
@@ -249,9 +247,6 @@ impl<'a> Worktree<'a> {
     }
 
     /// Notes that a service uses `paths`, and returns its paths that still differ from the target.
-    ///
-    /// # Errors
-    /// Fails if git fails.
     pub fn unmoved(&self, service: &str, paths: BTreeSet<String>) -> Result<Unmoved, Problem> {
         self.ownership.borrow_mut().add(service, paths.clone());
         let ownership = self.ownership.borrow();
@@ -263,7 +258,7 @@ impl<'a> Worktree<'a> {
             changes => changes?,
         };
         let used = changes.iter().filter(|change| ownership.uses(service, &change.path));
-        // A contested file may never move, so a service waits for it only if it is among `paths`.
+        // A contested file may never move, so count it only if the service still has it in `paths`.
         let used = used.filter(|change| change.written.is_none() || covers(&paths, &change.path));
         Ok(Unmoved(used.map(|change| change.path.clone()).collect()))
     }
@@ -275,10 +270,8 @@ impl<'a> Worktree<'a> {
         denied.map(|change| change.path.clone()).collect()
     }
 
-    /// Moves the paths of one service to the target, as far as `moving` allows.
-    ///
-    /// # Errors
-    /// As [`Worktree::follow_branch`]; nothing was moved then.
+    /// Moves the paths of one service to the target, as far as `moving` allows. Fails like
+    /// [`Worktree::follow_branch`].
     pub fn move_files(
         &self,
         service: &Service,
@@ -314,6 +307,7 @@ impl<'a> Worktree<'a> {
         staying.extend(kept.iter());
         if !moving.is_empty() {
             check(self, &self.choice.target, &moving)?;
+            // Lets a rollback restore these files even if the new container writes them meanwhile.
             self.diff().note_replaced(&moving);
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
@@ -323,6 +317,7 @@ impl<'a> Worktree<'a> {
             // needed.
             let _ = self.differences();
         }
+        // Replace the pointer files of Git LFS with their real content.
         if !large.is_empty() {
             repository.with_repair(&lock, |git| git::worktree::lfs::fill_pointers(git, large))?;
         }
@@ -336,12 +331,10 @@ impl<'a> Worktree<'a> {
             && !change.cannot_move()
     }
 
-    /// Restores `paths` from an earlier commit. A path that another service uses stays, unless this
-    /// service has failed with it or a power cut has torn it. Formerly tracked and written files
-    /// stay too, except a written file that the service may replace (see `with_consents`).
-    ///
-    /// # Errors
-    /// As [`Worktree::follow_branch`], or the commit is not there any more.
+    /// Restores `paths` from an earlier `commit`, for a rollback. A path that another service uses
+    /// stays, unless it was part of this service's failed change or a power cut has torn (damaged)
+    /// it. Formerly tracked files stay too, as do written files that the service may not replace.
+    /// Fails like [`Worktree::follow_branch`], or if the commit is gone.
     pub fn move_back(
         &self,
         service: &Service,
@@ -370,10 +363,12 @@ impl<'a> Worktree<'a> {
         let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
         for change in changes.iter() {
-            let is_own = ownership.others(name, &change.path).is_empty()
+            // Restoring a shared path changes it for other services too, so that needs a reason.
+            let may_restore = ownership.others(name, &change.path).is_empty()
                 || ownership.has_failed_with(name, &change.path)
                 || torn.iter().any(|file| file.path == change.path && file.is_in(self.git.top()));
-            if is_own
+            // renew.json always follows the branch. Skip a path that differs only in the index.
+            if may_restore
                 && !self.diff().is_config(change)
                 && change.changes_file()
                 && !change.is_formerly_tracked
@@ -407,13 +402,13 @@ impl<'a> Worktree<'a> {
         );
         let files = if count == 1 { "file" } else { "files" };
         log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
-        // `go_back` leaves the index to be corrected, which a move of no files does.
-        let behind = self.diff().get()?;
-        self.move_tree(self.git, &[], &Vec::from_iter(behind.all()))?;
+        // `go_back` does not correct git's index. A move to the target with no files does that.
+        let remaining = self.diff().get()?;
+        self.move_tree(self.git, &[], &Vec::from_iter(remaining.all()))?;
         Ok(())
     }
 
-    /// Recovers an interrupted checkout by taking the lock, and drops the cached differences.
+    /// Cleans up after a checkout that a crash has interrupted. Taking the lock does that work.
     fn recover_checkout(&self) -> Result<(), Problem> {
         if let Some(repository) = self
             .repository
@@ -431,6 +426,7 @@ impl<'a> Worktree<'a> {
     }
 
     /// Checks out `moving`, leaves `staying` on disk as it is, and sets the branch to the target.
+    /// Returns the local edits and commits that had to be saved first.
     fn move_tree(
         &self,
         git: &Git<'_>,
@@ -443,6 +439,7 @@ impl<'a> Worktree<'a> {
         let target = &self.choice.target;
         let moves =
             Moves { from, target, moving: moving.to_vec(), staying: staying.to_vec(), save_as };
+        // If the checkout fails, still tell the user of edits that it has saved in submodules.
         let saved = git::worktree::checkout::follow(git, &moves).inspect_err(|_| {
             for SavedWork { tree, reference, .. } in
                 git::worktree::saved::with_submodules(git, None, save_as)

@@ -29,8 +29,9 @@ impl WritableMounts {
         }
     }
 
-    /// Adds the mounts of all containers that the record of a service knows: those of its release, of a change
-    /// that has begun, and its orphans.
+    /// Adds the writable mounts of all containers in the record (state file) of a service: those of
+    /// its deployed release (`projects`), those that git no longer declares (`left`), and those of
+    /// a change that has begun (`attempts`).
     pub fn add_recorded(&mut self, service: &str, record: &Record, top: &Path) {
         let projects = record.projects.values().chain(record.left.values());
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
@@ -40,9 +41,10 @@ impl WritableMounts {
         }
     }
 
-    /// Adds the files that were `written` in a mount which may have been dropped since. Such a file
-    /// stays data until its writer mounts it read-only. `is_mounted` tells whether a service still
-    /// mounts a path, in which case the mode of that mount decides.
+    /// Adds the files that earlier passes have found `written`, each with the services that could
+    /// write it, so that a file stays data after its mount is dropped. A service is left out if it
+    /// still mounts the file (`is_mounted`): the mode of that mount then decides, so a read-only
+    /// mount ends the protection.
     pub fn add_former(&mut self, written: WrittenFiles, is_mounted: impl Fn(&str, &str) -> bool) {
         for (path, mut services) in written {
             services.retain(|service| !is_mounted(service, &path));
@@ -62,6 +64,7 @@ impl WritableMounts {
         self.above(path).next().is_some()
     }
 
+    /// The sets of writers of a path itself and of each folder above it.
     fn above<'s>(&'s self, path: &'s str) -> impl Iterator<Item = &'s BTreeSet<String>> {
         Path::new(path).ancestors().filter_map(|place| self.writers.get(place.to_str()?))
     }

@@ -40,7 +40,7 @@ const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];
 pub(super) struct WrittenMemory {
     /// The files that compose reads for the target.
     inputs: BTreeSet<String>,
-    /// For each service, the fingerprints of the conflicts that have been accepted.
+    /// For each service, the fingerprints of the [`Conflict`]s that an operator has accepted.
     consents: BTreeMap<String, BTreeSet<String>>,
     /// The files in writable mounts that this pass has replaced with another version. What a
     /// container writes there before the change is verified belongs to that version, and must not
@@ -48,29 +48,34 @@ pub(super) struct WrittenMemory {
     replaced: BTreeSet<String>,
 }
 
-/// The written files that the target removes, each with the id of the version that was put there.
+/// The written files that the target removes, each with the git object id of the version that was
+/// checked out last.
 pub type RemovedData = BTreeMap<String, String>;
 
 /// A contested file: the host has written it, and the target has a new version of it.
 pub struct Conflict {
     pub path: String,
-    /// What a consent names: the file, and the version that is to replace it.
+    /// The text under which a consent is stored. It names the file and the new version, so that a
+    /// consent does not hold for a later version.
     pub fingerprint: String,
 }
 
 impl TreeDiff<'_> {
-    /// Notes what a service can write at the target, and the `inputs` that compose reads for it.
-    /// Drops the cached comparison if this changes which files count as written.
+    /// Notes the `sources` of a service's writable mounts at the target, and the `inputs` that
+    /// compose reads for it. Drops the cached comparison if this changes which files count as
+    /// written.
     pub fn learn_mounts(&self, service: &str, sources: Vec<PathBuf>, inputs: BTreeSet<String>) {
         let before = self.ownership().writable();
         self.ownership.borrow_mut().add_writable(service, sources, self.git.top());
         let now = self.ownership().writable();
-        let is_news = |change: &Move| match change.written {
+        // A written file stops being one if compose reads it. Any other changed file may become one
+        // if it lies in a newly known mount.
+        let may_change_status = |change: &Move| match change.written {
             Some(_) => inputs.contains(&change.path),
             None => now.contains(&change.path) && !before.contains(&change.path),
         };
         let is_outdated = match &self.memory.borrow().known {
-            Known::Sorted(known) => known.all().any(is_news),
+            Known::Sorted(known) => known.all().any(may_change_status),
             Known::Listed(_) | Known::Nothing | Known::Failed => false,
         };
         if is_outdated {
@@ -84,9 +89,12 @@ impl TreeDiff<'_> {
         self.memory.borrow_mut().written.consents.insert(service.to_owned(), accepted.clone());
     }
 
-    /// Returns true if a file outside all known writable mounts may have been written.
+    /// Returns true if a tracked file outside all known writable mounts was changed on the host, so
+    /// that a container with an unknown mount may have written it.
     pub fn has_edit_outside_mounts(&self) -> bool {
         let writable = self.ownership().writable();
+        // `is_touched`: the file is not as git last saw it. `is_possible`: it is a tracked regular
+        // file whose content is not the target's.
         let is_edited = |it: &Move| it.is_touched && written::is_possible(self.git, it);
         let changes = self.get_or_none().moves;
         changes.iter().any(|change| !writable.contains(&change.path) && is_edited(change))
@@ -99,8 +107,8 @@ impl TreeDiff<'_> {
         files
     }
 
-    /// Returns true if a file that came from git has become the host's: it is written or formerly
-    /// tracked.
+    /// Returns true if a file that came from git now belongs to the host: it is written, or it was
+    /// taken out of git and has stayed on disk (it is *formerly tracked*).
     pub fn is_data(&self, path: &str) -> bool {
         self.written_where(|_| true).contains(path)
             || FormerlyTracked::stored(self.state).paths.contains(path)
@@ -122,13 +130,15 @@ impl TreeDiff<'_> {
         changes.iter().any(|change| change.path == path && change.written.is_some())
     }
 
-    /// Returns true if an accepted fingerprint is that of a file which this pass has replaced.
+    /// Returns true if the consent with the fingerprint `accepted` is used up, because this pass
+    /// has replaced its file.
     pub fn has_used(&self, accepted: &str) -> bool {
         let replaced = &self.memory.borrow().written.replaced;
         replaced.iter().any(|path| accepted.starts_with(&fingerprint_prefix(path)))
     }
 
-    /// Lists the paths in which the working tree differs from any commit, apart from data.
+    /// Lists the paths in which the working tree differs from a `commit`, which need not be the
+    /// target. Written files that stay are left out.
     ///
     /// # Errors
     /// When git fails.
@@ -151,7 +161,7 @@ impl TreeDiff<'_> {
         }
     }
 
-    /// The written files whose state (kept, contested or removed) `is_wanted`.
+    /// The written files whose state (kept, contested or removed) passes the test `is_wanted`.
     fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
         let differences = self.get_or_none();
         let found = differences.all().filter(|it| it.written.is_some_and(&is_wanted));
@@ -167,6 +177,7 @@ impl TreeDiff<'_> {
             return Ok(Differences { moves: listed, ..Differences::default() });
         }
         let mut all = Arc::unwrap_or_clone(listed);
+        // Mark each written file with its state, and with the version that was checked out last.
         for change in &mut all {
             (change.written, change.last_put) = found.remove(&change.path).unzip();
         }
@@ -192,7 +203,8 @@ impl TreeDiff<'_> {
         changes
     }
 
-    /// The paths that are to move, as one service sees them. Like [`TreeDiff::get_or_none`], it has no error.
+    /// The paths that are to be checked out, with the consents of one service applied. Returns no
+    /// paths if git fails.
     pub fn moves_for(&self, service: &str) -> Arc<Vec<Move>> {
         self.with_consents(service, self.get_or_none().moves)
     }
@@ -203,7 +215,8 @@ impl TreeDiff<'_> {
         changes.iter().any(|it| writable.contains(&it.path) && written::is_possible(self.git, it))
     }
 
-    /// Notes the files that are about to get another version.
+    /// Notes which of the files that are about to be checked out lie in a writable mount, so that a
+    /// rollback in this pass may replace them again without a consent.
     pub fn note_replaced(&self, moving: &[&Move]) {
         let replaced = moving.iter().filter(|change| self.has_writable(&[change]));
         self.memory
@@ -227,29 +240,36 @@ impl TreeDiff<'_> {
         }
     }
 
-    /// Finds the written files among those that differ from a `commit`.
+    /// Finds the written files among the `listed` differences from a `commit`. Returns for each its
+    /// state, and the version that was checked out last.
     fn written_among(
         &self,
         commit: &Commit,
         listed: &[Move],
     ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
         let writable = self.ownership().writable();
+        // Only a tracked regular file in a writable mount can be written.
         let mut suspects = Vec::from_iter(listed.iter().filter(|it| writable.contains(&it.path)));
         suspects.retain(|change| written::is_possible(self.git, change));
         if suspects.is_empty() {
             return Ok(BTreeMap::new());
         }
+        // Leave out what compose, git or renew reads, which is never data.
         let users = self.users_of(&suspects);
         let inputs = self.inputs_of(&users);
         suspects.retain(|it| !inputs.contains(&it.path) && !self.is_named_like_input(it));
+        // Let git judge the content of the rest. A file may just be at the version of a deployed
+        // release, because the change of its service waits.
         written::find(self.git, commit, (&suspects, listed), &self.released(&users))
     }
 
-    /// Finds the written files that git had dropped and tracks again in the version that was
-    /// checked out last, as after a revert. They count as kept.
+    /// Finds the written files that come back into git unchanged. One commit removes `acme.json`,
+    /// which stays on the host, and a revert brings the same placeholder back. The file then counts
+    /// as kept again, and not as contested.
     fn returning(&self, listed: &[Move]) -> Vec<(String, (Written, Blob))> {
         let mut found = Vec::new();
         for Move { path, to, .. } in listed.iter().filter(|change| change.is_contested()) {
+            // `written_over` is the version that git had before the removal, and `to` the new one.
             let last = formerly_tracked_files::load(self.state)
                 .remove(path)
                 .and_then(|it| it.written_over);
@@ -274,6 +294,7 @@ impl TreeDiff<'_> {
             let record = self.state.record(service.name.as_str()).unwrap_or_default();
             for (_, past) in record.services() {
                 for (path, id) in &past.files {
+                    // The record stores the object id of an executable with the suffix `+x`.
                     let oid = id.trim_end_matches(ServiceRecord::PROGRAM).to_owned();
                     released
                         .mounts
@@ -306,32 +327,39 @@ impl TreeDiff<'_> {
         inputs
     }
 
-    /// Returns true for a file that compose, git or renew would read by its name alone.
+    /// Returns true for a file that compose, git or renew would read by its name alone: renew.json,
+    /// a file such as `.gitignore`, a compose file, or the `.env` beside a stack's first compose
+    /// file.
     fn is_named_like_input(&self, change: &Move) -> bool {
         let path = Path::new(&change.path);
-        let folders =
+        let first_files =
             self.config.here().flat_map(|it| &it.stacks).filter_map(|files| files.first());
-        let mut variables =
-            folders.map(|file| normal(&self.git.base().join(file).with_file_name(ENV)));
+        let mut env_files =
+            first_files.map(|file| normal(&self.git.base().join(file).with_file_name(ENV)));
         self.is_config(change)
             || GIT_FILES.iter().any(|name| path.ends_with(name))
             || has_compose_name(self.config, self.git, path)
-            || path.ends_with(ENV) && variables.any(|file| file == path)
+            || path.ends_with(ENV) && env_files.any(|file| file == path)
     }
 }
 
 /// The files of the repository that compose reads for a stack, or that are decrypted for it.
 pub fn inputs_of_compose(stack: &Resolved) -> BTreeSet<String> {
+    // `tracked` are the files that compose has read. `opened` are those that are decrypted for
+    // containers, and `decrypted` those that are decrypted for compose.
     let mut inputs = BTreeSet::from_iter(stack.tracked.keys().chain(stack.opened.keys()).cloned());
     inputs.extend(stack.decrypted.iter().cloned());
-    // A build context is a folder, so its path matches no file and does no harm here.
+    // Add the paths that `build:` sections name, such as a Dockerfile. A build context is a folder,
+    // so its path matches no file and does no harm here.
     inputs.extend(stack.recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
+    // Add the seccomp profiles. `behind` maps each to the paths of the repository that lead to it.
     let profiles =
         stack.behind.iter().flatten().filter(|(source, _)| seccomp_profile(source).is_some());
     inputs.extend(profiles.flat_map(|(_, paths)| paths.iter().cloned()));
     inputs
 }
 
+/// Names a conflict by its path and the object id of the version that is to replace the file.
 fn fingerprint(change: &Move) -> String {
     let version = change.to.as_ref().map_or("nothing", |to| &to.oid);
     fingerprint_prefix(&change.path) + version

@@ -25,6 +25,8 @@ impl Worktree<'_> {
         if self.only_observes() {
             return Vec::new();
         }
+        // Take the paths that no service uses. A file that a container has written is not checked
+        // out, so nothing of it is saved.
         let free = changes.iter().filter(|change| self.ownership.borrow().is_free(change));
         let free = free.filter(|change| change.written.is_none());
         let mut notes = self.preview_saved_work(free.collect(), None);
@@ -48,6 +50,8 @@ impl Worktree<'_> {
         }
     }
 
+    /// Describes, in at most one note, what a checkout of `moving` would save. `used` has the paths
+    /// of the service whose files these are, and is `None` for files that no service uses.
     fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
         let (from, target) = (&self.position(), &self.choice.target);
         let moves = Moves { from, target, moving, staying: Vec::new(), save_as: "" };
@@ -94,8 +98,9 @@ impl Worktree<'_> {
         self.store_unexpired(lock, all);
     }
 
-    /// Lists the saved work that a kill or a lost state left unlisted, and deletes what `retention`
-    /// no longer keeps. Writes nothing if there is neither.
+    /// Brings the stored list of saved work up to date. Adds the refs that it lacks, as after a
+    /// kill or the loss of the state directory, and deletes what `retention` no longer keeps.
+    /// Writes nothing if there is neither.
     pub(super) fn tidy_saved_work(&self, lock: &Lock) {
         let (mut all, now) = (local_work::load(self.state), self.clients.clock.now());
         let listed: Vec<&str> = all.iter().map(|entry| entry.reference.as_str()).collect();
@@ -109,6 +114,8 @@ impl Worktree<'_> {
         }
     }
 
+    /// Deletes the refs of the expired entries, and stores the other entries whose refs still
+    /// exist.
     fn store_unexpired(&self, lock: &Lock, mut all: Vec<SavedWorkEntry>) {
         all.retain(SavedWorkEntry::exists);
         let (kept, expired) = split_expired(all, &self.config.retention, self.clients.clock.now());
@@ -166,8 +173,9 @@ pub(super) fn name_files(files: &[String]) -> String {
 
 /// Splits entries, oldest first, into kept and expired ones.
 ///
-/// The limit on their number applies to each set of edited files, so that the many writes of a
-/// program do not push out the edit of a person. It does not apply to commits or relisted entries.
+/// An entry expires when it is older than `retention.age`, or when `retention.count` newer entries
+/// have the same edited files. Counting by files keeps the many writes of a program from pushing
+/// out the edit of a person.
 fn split_expired(
     all: Vec<SavedWorkEntry>,
     retention: &Retention,
@@ -189,6 +197,9 @@ fn split_expired(
     (kept, expired)
 }
 
+/// Returns true if the limit on the number of entries applies to this one. It does not to an entry
+/// with commits, nor to one that was rebuilt from its ref (`relisted`) and may not list its
+/// commits.
 fn is_counted(entry: &SavedWorkEntry) -> bool {
     entry.commits.is_empty() && !entry.relisted
 }

@@ -20,19 +20,24 @@ use crate::state::repository::formerly_tracked_files::{FormerlyTrackedFile, Form
 use crate::sys::disk::lock::Lock;
 
 impl Worktree<'_> {
-    /// Takes out of the index the files that the target untracks, and the `written` files that it
-    /// removes. The list is stored first, so that after a kill the next pass finishes the work and
-    /// does not announce it again.
+    /// Takes two kinds of files out of the index: those that the target (the commit to deploy)
+    /// removes and ignores, and the `written` ones, which it removes and a container has written.
+    ///
+    /// The list of formerly tracked files is stored first, so that after a kill the next pass
+    /// finishes the work and does not announce it again.
     pub(super) fn untrack(&self, lock: &Lock, written: &RemovedData) -> Result<(), Problem> {
         let formerly_tracked = &self.choice.formerly_tracked;
         let (stored, leaving) =
             (formerly_tracked_files::load(self.state), self.leaving_with(written));
-        let news = newly_untracked(&leaving, &stored);
+        let new_paths = newly_untracked(&leaving, &stored);
+        // Drop the entries that no longer apply, then add the new ones.
         let mut files = stored.clone();
         files.retain(|path, _| formerly_tracked.paths.contains(path) || leaving.contains(path));
-        for path in news.iter().chain(written.keys()) {
+        for path in new_paths.iter().chain(written.keys()) {
+            // No service has the empty name, so this lists all services that use the path.
             let services =
                 self.ownership().others("", path).into_iter().map(str::to_owned).collect();
+            // For a written file, this is the id of the version that git had checked out.
             let written_over = written.get(path).cloned();
             files.insert(
                 path.clone(),
@@ -42,8 +47,9 @@ impl Worktree<'_> {
         if files != stored {
             formerly_tracked_files::save(self.state, lock, files)?;
         }
-        if let Some(message) = &describe(&news, written) {
-            // The daemon logs every event by itself.
+        if let Some(message) = &describe(&new_paths, written) {
+            // Log only outside the daemon (which alone has a doorbell): it logs every event by
+            // itself.
             if self.repository.is_some_and(|repository| repository.doorbell.is_none()) {
                 log::warn!("{message}");
             }
@@ -65,6 +71,7 @@ impl Worktree<'_> {
         )
     }
 
+    /// All paths that are to leave the index: the removed and ignored ones, and the `written` ones.
     fn leaving_with(&self, written: &RemovedData) -> BTreeSet<String> {
         self.choice.formerly_tracked.leaving.iter().chain(written.keys()).cloned().collect()
     }
@@ -77,9 +84,12 @@ impl Worktree<'_> {
         Unmoved(contested.map(|change| change.path.clone()).collect())
     }
 
-    /// Untracks, in a rollback, the formerly tracked files that git had tracked again. The rollback
-    /// would otherwise delete them, since its commit lacks them. They keep their content. If an
-    /// older renew has replaced and saved the host's content, that content is restored first.
+    /// Takes formerly tracked `files` out of the index again, in a rollback.
+    ///
+    /// Suppose that a commit puts the host's `.env` back into git and then fails. The older commit
+    /// lacks the file, so the rollback would delete it. Untracking it keeps it on disk. If an older
+    /// renew has saved the host's content and replaced it with git's, that content is restored
+    /// first.
     pub(super) fn untrack_again(
         &self,
         service: &Service,
@@ -88,6 +98,8 @@ impl Worktree<'_> {
     ) -> Result<(), Problem> {
         let Some(repository) = self.repository.filter(|_| !files.is_empty()) else { return Ok(()) };
         let stored = formerly_tracked_files::load(self.state);
+        // Group the files by the commit in which an older renew has saved their content
+        // (`saved_in`).
         let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for Move { path, .. } in files {
             if let Some(commit) = stored.get(path).and_then(|file| file.saved_in.as_deref()) {
@@ -108,6 +120,8 @@ impl Worktree<'_> {
     }
 }
 
+/// The `leaving` paths that have to be announced: those that are not yet `stored`, and those that
+/// git had taken back under an older renew (`saved_in`).
 fn newly_untracked(leaving: &BTreeSet<String>, stored: &FormerlyTrackedFiles) -> Vec<String> {
     let is_new = |path: &&String| stored.get(*path).is_none_or(|file| file.saved_in.is_some());
     leaving.iter().filter(is_new).cloned().collect()
