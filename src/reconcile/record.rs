@@ -43,6 +43,7 @@ pub use deployment::Deployment;
 
 /// Returns the record after a run. It equals the `old` one if nothing happened.
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
+    // Entries and attempts are rebuilt. Notes on stops, approvals and images come from the run.
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
     let stopped = deployment.observation.record.stopped.clone();
     let left_down = deployment.observation.record.left_down.clone();
@@ -69,11 +70,13 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
             }
             let project = record.projects.entry(desired.project.clone()).or_default();
             if let Some(mut now) = fresh.or_else(|| past.cloned()) {
+                // An entry names a commit that has its mounted files.
                 now.commit = match past {
                     Some(past) if past.files == now.files => past.commit.clone(),
                     _ if now.files.is_empty() => String::new(),
                     _ => deployment.commit.to_owned(),
                 };
+                // The ports on which it `listened` still apply to the same version or containers.
                 let same =
                     past.filter(|past| past.runs_as(&now) || past.containers == now.containers);
                 now.listened = same.and_then(|past| past.listened.clone());
@@ -91,10 +94,11 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     carry_over_renamed(&mut record, old, deployment);
     record.left = left_running(old, &record, deployment);
     deployment.stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut record));
+    // `paths` are the repository paths in use. They stay if git's compose files do not resolve.
     if deployment.stacks.fallen_back.is_none() {
         record.paths = deployment.stacks.paths();
+        // Some files of the working tree are not at the target, so the old paths are still in use.
         if !deployment.unmoved.0.is_empty() {
-            // Running containers still use the old paths.
             record.paths.extend(old.paths.iter().cloned());
         }
     }
@@ -103,6 +107,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         record.at = Some(now);
         record.behind = true;
     }
+    // `behind` means that the entries are newer than `commit`. A first record never waits.
     if record.behind && (deployment.arrived || old.commit.is_empty()) {
         deployment.commit.clone_into(&mut record.commit);
         record.behind = false;
@@ -110,15 +115,14 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     record
 }
 
-/// Keeps a compose service that left git in the release until its planned removal has happened,
-/// so that a rollback includes it.
+/// Keeps a compose service that left git in the release until it is removed, for a rollback.
 fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
     for action in deployment.actions {
         let key = action.key();
+        // In a take-down, only the attempt may name the containers, as after a failed first start.
         if deployment.desired.leaving.is_some()
             && deployment.observation.containers_of(&key).next().is_some()
         {
-            // After a failed first deployment only the attempt names the containers.
             deployment.carry_over_attempt(record, old, &key);
         }
         let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
@@ -134,8 +138,8 @@ fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment
     }
 }
 
-/// Returns the entries of compose services that left git and still have containers. If one returns,
-/// to any service, it is compared with its entry. Former projects are kept without being observed.
+/// Returns the entries of compose services that left git and still have containers, for comparison
+/// if they return. A project that is no longer observed is assumed to still have its containers.
 fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
     let observed = deployment.stacks.projects();
     let mut left = Projects::new();
@@ -170,7 +174,7 @@ fn record_service(
         return None;
     }
     let change = definition_change(deployment, key, action, declared)?;
-    // The verdict is about containers of an earlier run, since the planned change has not begun.
+    // An earlier run's change was verified (it was `unproven`), but this run's has not begun.
     if action.makes()
         && deployment.observation.unproven.contains(key)
         && !deployment.tried.iter().any(|it| it.belongs_to(key))
@@ -188,6 +192,7 @@ fn record_service(
         now.image.clone_from(&past.image);
         now.image_digests.clone_from(&past.image_digests);
     }
+    // `apart` lists the networks that containers lacked at their takeover. A recreation ends that.
     if action.reason == Reason::Adopted && past.is_none() {
         now.apart = networks::apart(&now.definition, deployment.observation.containers_of(key));
     } else if change == DefinitionChange::Applied {
@@ -208,8 +213,8 @@ fn record_service(
     })
 }
 
-/// The effect of an action on the record; `None` if it failed or was not carried out. A verdict of
-/// "still starting" counts as carried out.
+/// Returns what an action means for the entry, or `None` if it failed, was not carried out, or is
+/// `open` (left for the next run to judge). A verdict of "still starting" counts as success.
 fn definition_change(
     deployment: &Deployment<'_>,
     key: &ServiceKey,
@@ -239,6 +244,7 @@ fn definition_change(
         Step::Start if saw_files(deployment.observation, action, declared) => {
             DefinitionChange::FilesDelivered
         }
+        // Stopped containers were started, or replicas were added beside the existing ones.
         Step::Start if action.starts_again() || action.image.running.is_some() => {
             DefinitionChange::Unchanged
         }
@@ -300,12 +306,10 @@ fn running_definition(observation: &Observation, key: &ServiceKey) -> Definition
     }
 }
 
-/// Updates the containers and the image in the entry of a compose service that was not recreated.
-///
-/// The definition stays, since drift that `recreate_on` ignores was not applied. It is replaced if
-/// only the compose version changed it, or if somebody else applied the declared one. The files
-/// stay as recorded, and so does the hash of the env file, unless it was unknown or its new content
-/// does not concern the compose service.
+/// Merges the `past` entry of a compose service that was not recreated with the one that it would
+/// have `now`. Containers, image and replica count are updated, and the mounted files are not. The
+/// definition stays, since a change that `recreate_on` ignores was not applied. It is replaced if
+/// only the compose version changed it, or if somebody else applied the declared one.
 fn refresh(
     past: &ServiceRecord,
     now: ServiceRecord,
@@ -314,6 +318,7 @@ fn refresh(
 ) -> ServiceRecord {
     let same_meaning = past.definition_sha256 == now.definition_sha256;
     let by_compose_alone = past.inputs == now.inputs && past.compose_version != now.compose_version;
+    // `labels` are the config hashes of compose that are known to stand for this definition.
     let labels = match definition {
         Definition::Foreign => past.labels.clone(),
         Definition::Declared | Definition::Known => {
@@ -323,17 +328,21 @@ fn refresh(
     if definition == Definition::Declared {
         return ServiceRecord { files: past.files.clone(), whole: past.whole, ..now };
     }
+    // The old hash of the env file stays, so that a change of the file is still noticed. The new
+    // one is taken if there was none, or if `env_restart` spares a service whose definition is
+    // unchanged.
     let is_spared = env_restart == EnvRestart::Changed
         && (same_meaning || past.compared_sha256() == now.definition_sha256);
     let kept = past.env_sha256.as_ref().filter(|_| !is_spared);
     let env_sha256 = now.env_sha256.as_ref().and(kept.or(now.env_sha256.as_ref()));
     let now = ServiceRecord { env_sha256: env_sha256.cloned(), ..now };
-    // `unlike` marks containers that renew has taken over and that no known commit declares.
+    // `unlike` marks containers that differed from git at their takeover. Git may match them now.
     let is_declared = past.unlike.is_none() || past.runs_as_declared(&now.definition_sha256);
     if is_declared && (same_meaning || by_compose_alone) {
         return ServiceRecord { labels, files: past.files.clone(), whole: past.whole, ..now };
     }
     let mut past = past.clone();
+    // A new compose version must not look like a change in git to such containers either.
     if let Some(unlike) = past.unlike.as_mut().filter(|_| by_compose_alone) {
         unlike.declared_sha256.clone_from(&now.definition_sha256);
         past.compose_version.clone_from(&now.compose_version);
@@ -411,8 +420,8 @@ pub fn goal(
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
     let goal = declared_record(stack, name, declared, past, unmoved)?;
-    // `elsewhere` is the directory from which somebody else had started the containers. After a
-    // rollback a container belongs to that directory only if it has a mount there.
+    // `elsewhere` is the directory from which somebody else had started the containers. Those that
+    // are recreated for a change, and not for a repair, keep it only along with its bind mounts.
     let stays = !action.follows() || !goal.binds_elsewhere.is_empty();
     let elsewhere = goal.elsewhere.clone().filter(|_| stays);
     Some(ServiceRecord { elsewhere, ..goal })
@@ -427,6 +436,7 @@ pub fn declared_record(
     past: Option<&ServiceRecord>,
     unmoved: &Unmoved,
 ) -> Option<ServiceRecord> {
+    // Its change has to wait, so the stack has its recorded definition in place of git's.
     if stack.recorded.contains(name) {
         return past.cloned();
     }
@@ -436,6 +446,7 @@ pub fn declared_record(
         definition_sha256: declared.definition.clone(),
         definition: stack.model().definition(value),
         files: unmoved.files_on_disk(&declared.files, past.map(|past| &past.files)),
+        // False if `files` may lack details that an older renew did not record, such as links.
         whole: stack.resolved.behind.is_some()
             && (unmoved.0.is_empty() || past.is_none_or(|past| past.whole)),
         env_sha256: declared.env.clone(),
@@ -447,11 +458,11 @@ pub fn declared_record(
     })
 }
 
-/// Keeps the records of a renamed project under its old name until the move is complete, and drops
-/// them afterwards.
+/// Keeps the entries of a renamed project under its old name only until the move is complete.
 fn carry_over_renamed(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
     let Deployment { desired, observation, .. } = deployment;
     for Renamed { from, to, services } in &desired.renamed {
+        // An old container is left, or a compose service is not yet deployed under the new name.
         let is_moving = services.iter().any(|name| {
             let new = ServiceKey::new(to, name);
             observation.containers_of(&ServiceKey::new(from, name)).next().is_some()

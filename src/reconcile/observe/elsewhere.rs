@@ -11,17 +11,21 @@ use crate::state::Record;
 use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path::is_gone;
 
-/// The directory that a container belongs to, with symbolic links resolved. A container that renew
-/// has recreated to heal it belongs where its predecessor did, whatever its label says, because
-/// healing does not count as accepting a move.
+/// Returns the project directory that a container belongs to, with symbolic links resolved.
+///
+/// The directory in the record (`elsewhere`) comes before the container's own label. If renew has
+/// recreated a lost `web` from `/opt/old`, the label names renew's working tree. But the container
+/// still belongs to `/opt/old`, since nobody has accepted a move.
 pub fn directory_of(container: &Container, record: &Record) -> Option<String> {
     let known = record.service(&container.key());
+    // The entry of the compose service applies only to the containers that it lists.
     let known = known.filter(|known| known.containers.contains(&container.id.0));
     let recorded = known.and_then(|known| known.elsewhere.clone());
     recorded.or_else(|| container.working_dir.as_deref().map(without_links))
 }
 
-/// Drops the recorded host paths that are gone: nothing is left behind there.
+/// Removes from the record the bind mounts of such containers whose host path no longer exists. A
+/// change cannot leave data behind at such a path, so the record need not protect it.
 pub fn forget_vanished(record: &mut Record) {
     for past in record.projects.values_mut().flat_map(|project| project.services.values_mut()) {
         past.binds_elsewhere.retain(|_, source| !is_gone(Path::new(source)));

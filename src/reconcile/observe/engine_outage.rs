@@ -10,7 +10,8 @@ use crate::docker::engine::{Engine, first_event_time};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::sys::net::http::OpenConnection;
 
-/// The time after an engine's start in which containers may fail because it ignores `depends_on`.
+/// How long after the engine's start containers may fail through no fault of their own. The engine
+/// ignores `depends_on`, so `web` may come up before its `db`.
 pub const SETTLING: TimeDelta = TimeDelta::minutes(2);
 
 /// Notices if the engine stops during a change.
@@ -36,9 +37,11 @@ impl OutageWatch {
     /// systemd owns the socket, the next engine accepts it, and only the old connection breaks.
     pub fn outage(&self, clients: &Clients<'_>) -> Option<Problem> {
         match clients.connect_engine() {
+            // renew itself was interrupted, which says nothing about the engine.
             Err(problem) if problem.trouble == Trouble::Interrupted => None,
             Err(problem) => Some(problem),
             Ok(_) if self.connection.as_ref().is_none_or(OpenConnection::is_alive) => None,
+            // An engine answers, but the old connection has broken: it was restarted.
             Ok(_) => Some(Problem::engine(
                 Cause::EngineInterrupted,
                 "the docker engine was stopped during the change, so the change does not count as \
@@ -70,6 +73,7 @@ pub fn is_up_since(
     if let Some(began) = engine.started_at()? {
         return Ok(began <= at);
     }
+    // The start time is unknown. Look for a container that has been running since `at`.
     for container in engine.running_containers()? {
         if container.created.is_some_and(|created| created > at) {
             continue;
@@ -80,5 +84,6 @@ pub fn is_up_since(
             return Ok(true);
         }
     }
+    // Otherwise the oldest event that the engine remembers has to be that old.
     Ok(first_event_time(engine, now)?.is_some_and(|first| first <= at))
 }

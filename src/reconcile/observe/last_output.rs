@@ -11,15 +11,18 @@ use crate::text::sanitize::{one_line, uncoloured};
 /// Length of the output that is searched for lines: a container may write megabytes in one line.
 const TAIL_BYTES_MAX: usize = 256 << 10;
 
-/// Turns a log into evidence. The container's own variables count as secrets too: it may know a
-/// password that has been changed since.
+/// Turns the end of a container's log, and the output of its last health check, into evidence that
+/// is safe to store and show.
 pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
+    // Register the container's own variables (`given`) as possible secrets, so that they are hidden
+    // below. The container may still have a password that has been changed since.
     let mut variables = Secrets::default();
     for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
         variables.add_variable(name, value);
     }
     secrets::know(variables);
     let output = safe_lines(&log.output);
+    // If there is no output to show, say why.
     let silent = match &log.unreadable_driver {
         Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
         None => output.is_empty().then(|| "it wrote nothing".to_owned()),
@@ -41,7 +44,8 @@ fn safe_lines(text: &str) -> Vec<String> {
     last_lines(&text, |line| one_line(&line.replace('\t', " ")))
 }
 
-/// The end of a long text, from the beginning of a line where there is one.
+/// Returns at most the last `TAIL_BYTES_MAX` bytes of a text. If that cuts a line, the cut line is
+/// dropped, unless it is the only one.
 fn end_of(text: &str) -> &str {
     let mut start = text.len().saturating_sub(TAIL_BYTES_MAX);
     while !text.is_char_boundary(start) {

@@ -13,8 +13,9 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
 
-/// Returns the record with an attempt for each action that creates containers. A service that
-/// keeps some of its containers gets none, because their definition does not change.
+/// Returns the record with an attempt for each action in `todo` that creates containers.
+/// `initial_state` says how the containers behave right before the change, and `unmoved` has the
+/// files of the working tree that are not as the target commit has them.
 pub fn begin(
     record: &Record,
     todo: &[Action],
@@ -25,13 +26,16 @@ pub fn begin(
     initial_state: &InitialState,
 ) -> Record {
     let mut begun = record.clone();
-    // The run that takes containers over may replace them too, and a rollback has to know their mounts.
+    // Note the directory and the mounts of containers that somebody else has started (`elsewhere`).
+    // The run that takes them over may replace them too, and a rollback has to know their mounts.
     for (key, _) in record.services().filter(|(_, past)| past.elsewhere.is_none()) {
         if let Some(release) = begun.service_mut(&key) {
             elsewhere::note(release, &key, observation, &desired.directories);
         }
     }
     for action in todo.iter().filter(|action| action.makes()) {
+        // This only adds replicas beside existing containers. The definition does not change, so no
+        // attempt is needed.
         if action.step == Step::Start && action.image.running.is_some() {
             continue;
         }
@@ -39,6 +43,8 @@ pub fn begin(
         let Some(goal) = goal(stacks, desired, &observation.record, action, unmoved) else {
             continue;
         };
+        // Record an unverified version that runs steadily, so that a rollback can return to it. If
+        // there was no release, the record is `provisional`: it still does not count as one.
         if let Some(serving) =
             serving_without_record(record, observation, initial_state, &action.key())
         {
@@ -46,6 +52,8 @@ pub fn begin(
             project.services.insert(action.compose_service.clone(), serving.clone());
             begun.provisional = !record.is_release();
         }
+        // Keep the ports on which the last good version listened, to check the new one against
+        // them.
         let listened = initial_state.ports_of(&action.key()).before;
         if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
             release.listened.clone_from(&listened);
@@ -53,11 +61,13 @@ pub fn begin(
         // If there is an earlier attempt, it has noted how the old version behaved. What runs now
         // may be the unverified new version, which must not become the health baseline.
         if record.attempt(&action.key()).is_none() {
+            // A habit says how often a version that worked has restarted.
             let habits = &mut begun.pending.baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
             habits.extend(
                 initial_state.habits.get(&action.key()).map(|habit| (action.key(), *habit)),
             );
+            // Endpoints are the ports and Unix sockets that it has open.
             if let Some(seen) = initial_state.endpoints.get(&action.key()) {
                 let endpoints = &mut begun.pending.baseline.endpoints;
                 endpoints.retain(|(key, _)| !action.belongs_to(key));
@@ -66,8 +76,11 @@ pub fn begin(
         }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);
+        // If an earlier try of the same change was interrupted (it has not `ended`), go on counting
+        // the interruptions in `cut_off`.
         let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
         let cut_off = same.map_or(0, Attempt::cuts);
+        // `well_since` is the start of the old container, if that has run well until now.
         let (began, well_since) = initial_state.times(&action.key());
         let attempt = Attempt {
             goal,
@@ -84,6 +97,8 @@ pub fn begin(
         };
         attempts.insert(action.compose_service.clone(), attempt);
     }
+    // A service with limited access to the host (`contained`) notes the volumes that become its
+    // own.
     stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut begun));
     begun
 }
@@ -97,6 +112,7 @@ fn serving_without_record<'o>(
     initial_state: &InitialState,
     key: &ServiceKey,
 ) -> Option<&'o ServiceRecord> {
+    // The observation's record also has entries for the unverified (`unproven`) changes.
     let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
     observation.record.service(key).filter(|_| initial_state.is_steady(key) && is_unrecorded)
 }

@@ -23,16 +23,20 @@ pub(crate) fn store(
     found: Option<Compared>,
     report: &ServiceReport,
 ) -> bool {
-    let holds = |known: &Compared| match &cx.head {
+    // A stored comparison still applies if it was made for the target's git tree. If the summary of
+    // the newest commit (`head`) is that of the target, it can also show that the commits since
+    // have left this service alone. `known` is the stored comparison if it still applies.
+    let still_applies = |known: &Compared| match &cx.head {
         Some(head) if head.tree == cx.target.tree => head.upholds(&report.name, known),
         Some(_) | None => known.tree == cx.target.tree,
     };
     let before = Compared::of(&cx.state, &report.name);
-    let known = before.as_ref().filter(|it| holds(it));
+    let known = before.as_ref().filter(|it| still_applies(it));
     let Some(mut new) = found.or_else(|| of_early_end(cx, report, known)) else { return false };
     let (before, is_untouched) = (before.clone().unwrap_or_default(), known.is_some());
     Trace { before, is_untouched, tried: &report.tried, commit: &cx.target.id }
         .continue_in(&mut new);
+    // An observed service is only watched by renew, and never changed.
     new.is_observed = cx.head.as_ref().is_some_and(|head| head.observes(&report.name));
     // A new commit that leaves the service alone causes no write, unless the service is blocked. A
     // commit to another stack may remove such an obstacle, so a reader has to know whether it was
@@ -46,12 +50,15 @@ pub(crate) fn store(
     new.store(&cx.state, lock).inspect_err(|problem| log::debug!("{problem}")).is_ok()
 }
 
-/// Tells the obstacles that a commit has brought from those that were there before it.
+/// Distinguishes the obstacles that a commit has brought from those that were there before it.
 struct Trace<'a> {
+    /// The comparison that was stored last.
     before: Compared,
     /// True if the commit leaves the files of the service as they were.
     is_untouched: bool,
+    /// The actions that this run has begun.
     tried: &'a [Action],
+    /// The commit that this run was to deploy.
     commit: &'a String,
 }
 
@@ -67,18 +74,22 @@ impl Trace<'_> {
             Some((key.cloned(), origin.clone()))
         });
         new.found_at = origins.collect();
+        // `declarations` sums up what the release declares, so a run that only heals leaves it
+        // equal.
         let is_changed = !self.tried.is_empty() && new.declarations != self.before.declarations;
         new.changed_by.clone_from(if is_changed { self.commit } else { &self.before.changed_by });
     }
 
-    /// Returns true if the earlier comparison had this obstacle too. Another version may fail with
-    /// the same message, so an obstacle is new if the files have changed and the run has tried
-    /// them.
+    /// Returns true if the earlier comparison had this obstacle (`position`) too. `key` is its
+    /// compose service, or `None` if it concerns the whole service.
     fn was_there(&self, key: Option<&ServiceKey>, position: &Position) -> bool {
         let is_tried = key.is_some_and(|key| self.tried.iter().any(|it| it.belongs_to(key)));
         let mut earlier = self.before.obstacles().filter(|(own, _)| *own == key);
         earlier.any(|(_, earlier)| match self.is_untouched {
+            // With the same files, an obstacle of the same kind is the same, whatever its message.
             true => discriminant(earlier) == discriminant(position),
+            // With other files it must be equal. If the run has tried them it is new all the same,
+            // since another version may fail with the same message.
             false => earlier == position && !is_tried,
         })
     }
@@ -91,8 +102,12 @@ fn of_early_end(
     report: &ServiceReport,
     known: Option<&Compared>,
 ) -> Option<Compared> {
+    // If a newer renew has written the state, this one must not write to it.
     let error = report.error.as_ref().filter(|error| error.cause != Cause::StateNewer)?;
+    // An interrupted run, or one that found a lock taken, says nothing about the service.
     let says_nothing = matches!(error.trouble, Trouble::Interrupted | Trouble::Busy);
+    // `of_all` is a finding about the whole service, such as an earlier error. That may be
+    // replaced.
     let is_known = known.is_some_and(|known| known.of_all.is_none()) && report.tried.is_empty();
     if says_nothing || is_known {
         return None;

@@ -41,22 +41,30 @@ pub struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Keeps an unverified attempt, so that the next run verifies the change and does not repeat it.
-    /// The config hashes of its containers distinguish them from foreign ones later.
+    /// Copies the attempt of a compose service from the `old` record into the new `record`, and
+    /// updates it. The next run then verifies that change and does not repeat it.
     pub(super) fn carry_over_attempt(&self, record: &mut Record, old: &Record, key: &ServiceKey) {
         let observation = self.observation;
         if let Some(attempt) = old.attempt(key).cloned().or_else(|| self.failed_start(old, key)) {
             let attempts = record.attempts.entry(key.project.clone()).or_default();
+            // An open change has not failed: it is only left for the next run to judge. So it is
+            // not marked as `ended`, and it is `excused`, which means not counted as an
+            // interruption.
             let is_open = self.open.contains(key);
             let mut attempt = Attempt { ended: attempt.ended || !is_open, ..attempt };
             attempt.excused |= is_open;
             if let Some(why) = self.skipped_rollbacks.get(key) {
                 attempt.left_because = Some(why.clone());
             }
+            // The `goal` is the version that the change deploys. If this run began the change, note
+            // the commit that has the goal's mounted files.
             if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty()
             {
                 self.commit.clone_into(&mut attempt.goal.commit);
             }
+            // The containers of the change exist (`unproven`). Note their config hashes and image,
+            // which later tell them from containers that somebody else has made. A "reopened"
+            // attempt is only a stand-in that `renew retry` has made, and has no definition.
             if observation.unproven.contains(key) && !attempt.is_reopened() {
                 attempt.goal.labels =
                     observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
@@ -72,10 +80,11 @@ impl Deployment<'_> {
     /// failure resolved.
     fn failed_start(&self, old: &Record, key: &ServiceKey) -> Option<Attempt> {
         let Verdict::Bad(problem) = self.verdicts.get(key)? else { return None };
+        // No attempt is needed for an unhealthy container that the next run recreates anyway.
         let is_replaced_next = self.desired.service(key)?.policy.recreate_on.unhealthy;
-        let lasts = problem.cause == Cause::NotListening
+        let keeps_running = problem.cause == Cause::NotListening
             || problem.cause == Cause::Unhealthy && !is_replaced_next;
-        let goal = old.service(key).filter(|_| lasts)?.clone();
+        let goal = old.service(key).filter(|_| keeps_running)?.clone();
         Some(Attempt { goal, ended: true, ..Attempt::default() })
     }
 }

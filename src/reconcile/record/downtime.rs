@@ -14,8 +14,9 @@ use crate::reconcile::report::Outage;
 
 type Outages = BTreeMap<ServiceKey, Outage>;
 
-/// Inspects the old containers, right before `actions` change them. A container that was failing
-/// already has been down for an unknown time, and so gets no figure.
+/// Begins an entry in `outages` for each compose service that `actions` are about to start or
+/// recreate, except in a rollback. Its container must have exited, or have run well so far
+/// (`is_well`). One that runs but fails has been down for an unknown time, and so gets no figure.
 pub fn before(
     clients: &Clients<'_>,
     observation: &Observation,
@@ -28,12 +29,15 @@ pub fn before(
         .filter(|it| matches!(it.step, Step::Start | Step::Recreate) && it.gist != Gist::WentBack)
     {
         let key = action.key();
-        let lasts = observation.record.service(&key).is_some_and(|it| !it.completed)
+        // Measure neither completed one-shots, nor containers of a change that is not verified yet.
+        let is_long_running = observation.record.service(&key).is_some_and(|it| !it.completed)
             && !observation.unproven.contains(&key);
-        let Some(old) = only(clients, &observation.containers, &key).filter(|_| lasts) else {
+        let Some(old) = only(clients, &observation.containers, &key).filter(|_| is_long_running)
+        else {
             continue;
         };
         if old.state == State::Exited || old.state == State::Running && is_well(&key) {
+            // For a container that still runs, `after` finds out when the outage began.
             let since = old.finished_at.filter(|_| old.state == State::Exited);
             outages.entry(key).or_insert(Outage {
                 since,
@@ -44,7 +48,9 @@ pub fn before(
     }
 }
 
-/// Inspects the containers after the change, before a rollback can remove them.
+/// Completes the `outages` right after the change, before a rollback can remove the new containers:
+/// it notes when each outage began, and when a container first started again. `ran_before` has the
+/// containers that ran before the change.
 pub fn after(
     clients: &Clients<'_>,
     observation: &Observation,
@@ -57,7 +63,8 @@ pub fn after(
         else {
             continue;
         };
-        // Compose stops the old container as soon as it has created the new one.
+        // If the same container was restarted, the outage began when it stopped. Otherwise it began
+        // with the creation of the new one, since compose stops the old container right after that.
         outage.since = outage.since.or(if ran_before.contains(&now.id) {
             now.finished_at
         } else {
@@ -67,10 +74,9 @@ pub fn after(
     }
 }
 
-/// Returns the milliseconds from the beginning of the outage to the start of the container that the
-/// run leaves. If the change `has_failed`, that is the container of the rollback, and the time of
-/// the failed one counts as down. Any other container in between has served for some of the time,
-/// so there is no figure then.
+/// Returns the milliseconds from the beginning of the outage to the start of the container that
+/// runs now. If the change `has_failed`, that is the container of the rollback, and the time of the
+/// failed one counts as down. Returns `None` if the time cannot be told.
 pub(super) fn total(
     clients: &Clients<'_>,
     containers: &[Container],
@@ -79,11 +85,14 @@ pub(super) fn total(
 ) -> Option<u64> {
     let started =
         only(clients, containers, key).filter(|it| it.state == State::Running)?.started_at;
+    // After a good change, the present start must be the first one since the outage began, or else
+    // a container has served for an unknown time in between. After a failed change it must be a
+    // later one, or else the failed container is still in place and the outage is not over.
     let end = started.filter(|_| has_failed != (started == outage.first_start))?;
     u64::try_from((end - outage.since?).num_milliseconds()).ok()
 }
 
-/// The container of a compose service that has exactly one.
+/// Inspects the container of a compose service; `None` unless it has exactly one.
 fn only(clients: &Clients<'_>, containers: &[Container], key: &ServiceKey) -> Option<Inspected> {
     let [one] = Vec::from_iter(containers.iter().filter(|it| it.belongs_to(key)))[..] else {
         return None;

@@ -17,9 +17,10 @@ use crate::stacks::model::storage::mounts::clean;
 use crate::stacks::model::storage::opened;
 use crate::state::ServiceRecord;
 
-/// Records the project directory of a compose service's containers and their bind mounts, if that
-/// directory is none of renew's own `directories`. Without a known container the record stays as it
-/// is.
+/// Notes in the entry of a compose service (`record`) the directory from which its containers were
+/// started, and their bind mounts. Both are cleared if that is one of renew's own `directories`.
+/// Only a container with the recorded definition (`Known`) counts; without one the entry stays as
+/// it is.
 pub fn note(
     record: &mut ServiceRecord,
     key: &ServiceKey,
@@ -43,8 +44,9 @@ pub fn note(
         binds.map(|bind| (clean(&bind.destination), without_links(&bind.source))).into_map();
 }
 
-/// Records the binds and named volumes that a new container of the release would not get, as when a path came
-/// from the shell or the home of the person who started this one.
+/// Notes in `mounted_otherwise` the binds and named volumes that a container has, and that a new
+/// one made from the entry or from git would not get. For example, `~/data` may have meant the home
+/// of the person who started this container. `declared` is the version that is to run.
 pub fn note_mounts(
     record: &mut ServiceRecord,
     key: &ServiceKey,
@@ -55,30 +57,38 @@ pub fn note_mounts(
     let Some(container) = containers.find(|it| record.containers.contains(&it.id.0)) else {
         return;
     };
+    // The mounts that the recorded definition asks for, by their path in the container.
     let service = &record.definition["service"];
-    let recorded = Model::new(&record.definition).mounts(service).declared;
+    let recorded_mounts = Model::new(&record.definition).mounts(service).declared;
     let opened = opened::of_definition(&record.definition);
+    // `unlike` marks containers that renew has taken over and that no known commit declares.
     let is_unlike = record.unlike.is_some();
     let known = std::mem::take(&mut record.mounted_otherwise);
     for mount in &container.mounts {
+        // The binds of a container from another directory are recorded by `note` instead.
         let source = match mount.kind.as_str() {
             "bind" if record.elsewhere.is_none() => &mount.source,
             "volume" if !is_anonymous(&mount.name) => &mount.name,
             _ => continue,
         };
         let target = clean(&mount.destination);
+        // Returns true if this mount differs from the one that a definition wants at its path.
         let is_other = |wanted: Option<&MountSource>| match wanted {
             Some(MountSource::Bind(path)) => {
                 path != source && without_links(path) != without_links(source)
             }
             Some(MountSource::Volume(name)) => name != source,
+            // Neither a bind nor a named volume is declared here. That matters if a container of
+            // unknown origin can write to the mount, and `volumes_from` does not explain it.
             Some(_) | None => is_unlike && mount.writable && service["volumes_from"].is_null(),
         };
         // While a compose service is healed from its release, `declared` has the mounts of that
         // release and not git's. So a difference that is already `known` stays.
-        let differs = is_other(recorded.get(&target))
+        let differs = is_other(recorded_mounts.get(&target))
             || is_unlike
                 && (is_other(declared.mounts.declared.get(&target)) || known.contains_key(&target));
+        // Mounting a decrypted (`opened`) secret file in place of the encrypted one, or the other
+        // way round, is no difference.
         if differs && !opened.iter().any(|(encrypted, plain)| [encrypted, plain].contains(&source))
         {
             let source = if mount.kind == "bind" { without_links(source) } else { source.clone() };
@@ -87,9 +97,9 @@ pub fn note_mounts(
     }
 }
 
-/// Updates the description of how the containers differ from git, after a compose service whose
-/// original definition is unknown has got new containers. Those differ from git only in their
-/// mounts.
+/// Rewords how a compose service differs from git (`unlike.how`), after it has got new containers.
+/// If the definition of the original containers was never known, the new ones were made from git's
+/// definition with the old mounts. So only those mounts still differ.
 pub fn note_healed(record: &mut ServiceRecord) {
     let mounts = Vec::from_iter(record.mounted_otherwise.keys().cloned()).join(", ");
     let is_from_git = !record.is_known() && !mounts.is_empty();

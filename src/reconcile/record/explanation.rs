@@ -8,13 +8,17 @@
 use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
 use crate::reconcile::report::Baseline;
 
-/// Returns whether the commit caused any of the actions, and the other causes. `moved` is true if
-/// files that the service uses changed since the previous release.
+/// Returns whether the commit caused any of the `tried` actions, and a sentence for each other
+/// cause. `baseline` is the state before the run. `moved` is true if files that the service uses
+/// changed in git since the previous release.
 pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
+    // A start that only ends the stop for a snapshot needs no explanation.
     for action in tried.iter().filter(|action| action.gist != Gist::AfterSnapshot) {
         // A revert makes the files equal to those of the release again, so `moved` is false. The
-        // revert is still the cause if the action replaces the container of the failed version.
+        // revert is still the cause if the action replaces the container of the failed version,
+        // whose image id `left_by_failure` has. That does not go for a rollback, or for a newly
+        // pulled image.
         let failed = baseline.left_by_failure.get(&action.key());
         if failed.is_some()
             && failed == action.image.running.as_ref()
@@ -26,9 +30,13 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
         }
         let mut found = Vec::from_iter(beside_git(action, baseline));
         let is_unexplained = found.is_empty();
-        // An action has one reason, but a moved tag may arrive together with a new definition.
+        // Without an outside cause, the changed files explain the action. They are a second cause
+        // if the definition has changed along with the image (`Redefined`), as when a tag has moved
+        // too.
         if is_unexplained || matches!(action.gist, Gist::Redefined(_)) {
             by_commit |= moved;
+            // Files outside git that were edited on the host, such as `.env`, may be a cause too,
+            // unless the action is about mounted files and the commit accounts for that.
             if action.reason != Reason::Files || !moved {
                 let edited = baseline.edited.iter();
                 found
@@ -44,15 +52,18 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
     (by_commit, others)
 }
 
-/// The cause of an action, if it lies outside git regardless of what the commit changed.
+/// Returns the cause of an action in words if it lies outside git, such as a moved tag or a stopped
+/// container. Returns `None` if a commit may be the cause.
 fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let name = &action.compose_service;
+    // The image references before and after. `before` is `None` for a new compose service.
     let before = baseline.images.get(&action.key());
     let declared = action.image.declared.as_ref();
     if action.gist == Gist::WentBack {
         return Some(format!("{name} was rolled back to a good release"));
     }
     match action.reason {
+        // The image is new although the reference is the same, so its tag has moved.
         Reason::Image if before.is_some() && before == declared => {
             let image = before.map(String::as_str).unwrap_or_default();
             Some(match action.pull {
@@ -62,6 +73,7 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
                 }
             })
         }
+        // The image was built again only because a base image has changed.
         Reason::Build if action.gist == Gist::NewBase => {
             Some(format!("{name} was built again; {}", action.detail))
         }

@@ -15,25 +15,30 @@ use crate::state::history::{HistoryEntry, PastAction};
 /// The most versions or names that a title lists.
 const LISTED_MAX: usize = 2;
 
-/// Chooses the most important thing that the actions of an `entry` have done. `record` is the state
-/// that the run has left.
+/// Chooses the most important thing that a run has done. `entry` is its history entry, which has
+/// one action for each that the run has `tried`, and `record` is the service's state after the run.
 pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record) -> Deed {
     let all = report.tried.iter().zip(&entry.actions);
+    // Lists the compose services whose action meets a condition.
     let names = |is_meant: &dyn Fn(&Action) -> bool| {
         Vec::from_iter(
             report.tried.iter().filter(|it| is_meant(it)).map(|it| it.compose_service.clone()),
         )
     };
+    // The baseline is the state before the run. Its `images` has every compose service that was
+    // deployed then, and `grown` has those that are to get more containers than they had.
     let baseline = &report.baseline;
     let is_known = |it: &Action| baseline.images.contains_key(&it.key());
-    let is_grown = |it: &Action| !is_known(it) || baseline.grown.contains(&it.key());
+    let is_added = |it: &Action| !is_known(it) || baseline.grown.contains(&it.key());
     let with_new_image: Vec<&PastAction> = all
         .filter(|(action, done)| is_known(action) && has_new_image(action, done))
         .map(|(_, done)| done)
         .collect();
     let removed = names(&|it| it.step == Step::Remove);
-    let added = names(&|it| it.step == Step::Start && is_grown(it));
+    let added = names(&|it| it.step == Step::Start && is_added(it));
 
+    // The cases follow in order of importance. `left_by_order` is filled if a person has ordered a
+    // rollback.
     if !baseline.left_by_order.is_empty() {
         let versions = (!with_new_image.is_empty()).then(|| versions_of(&with_new_image)).flatten();
         Deed::WentBack {
@@ -45,16 +50,20 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
         && record.services().next().is_none()
         && names(&Action::only_stops).is_empty()
     {
+        // Nothing is deployed any more, and the containers were removed, not merely stopped.
         Deed::TakenDown
     } else if !with_new_image.is_empty() {
         let (versions, names) = (versions_of(&with_new_image), with_new_image.iter());
         let names = Vec::from_iter(names.map(|it| it.compose_service.clone()));
+        // The title has the name of the service anyway. It names the updated compose services too,
+        // unless one of them has that same name, or all were updated.
         let is_whole = names.contains(&report.name) || names.len() >= record.services().count();
-        // Versions that differ come with their names.
+        // Nor are the names repeated if `versions` has them already, as in "web 1.3, db 17.2".
         let is_named =
             versions.iter().any(|it| names.iter().any(|name| it.starts_with(&format!("{name} "))));
         Deed::Updated { parts: (!is_whole && !is_named).then(|| listed(names)), versions }
     } else if !added.is_empty() && baseline.images.is_empty() {
+        // Nothing was deployed before, so this is the first start.
         Deed::Started
     } else if !removed.is_empty() && added.is_empty() && removed == names(&Action::only_stops) {
         Deed::Stopped(listed(removed))
@@ -79,7 +88,9 @@ pub(super) fn deployed(report: &ServiceReport, record: Option<&Record>) -> BTree
     record.services().filter(|(_, it)| it.replicas > 0).map(|(key, _)| key.service).collect()
 }
 
-/// The compose services that a problem is about: those whose containers failed, else all that are out of order.
+/// Returns the compose services that a problem is about. Those are the ones whose failed containers
+/// have left output (`evidence`). Without any, they are all for which the plan has something to do
+/// or to report, other than a removal.
 pub(super) fn troubled(report: &ServiceReport) -> BTreeSet<String> {
     if !report.evidence.is_empty() {
         return report.evidence.iter().map(|it| it.compose_service.clone()).collect();
@@ -88,6 +99,7 @@ pub(super) fn troubled(report: &ServiceReport) -> BTreeSet<String> {
     troubled.map(|it| it.compose_service.clone()).collect()
 }
 
+/// Returns true if an action restores what should be running, and deploys nothing new.
 fn is_healing(action: &Action) -> bool {
     action.reason.is_repair()
         || [Reason::Missing, Reason::Stopped, Reason::Dependent].contains(&action.reason)
@@ -102,19 +114,21 @@ fn has_new_image(action: &Action, PastAction { image, .. }: &PastAction) -> bool
         && (has_other_id || image.running.is_none() && is_named && image.before != image.declared)
 }
 
-/// Returns the new version, or that of each compose service if they differ. The name of a tag that
-/// has only moved does not count as a new version.
+/// Words the new version for a title: `1.3` if all `actions` that have one agree, else `web 1.3, db
+/// 17.2`. A tag that has only moved, such as `latest`, does not count as a version.
 fn versions_of(actions: &[&PastAction]) -> Option<String> {
     let version = |PastAction { image, .. }: &PastAction| {
         let [old, new] = [&image.before, &image.declared]
             .map(|it| name_and_tag(it.as_deref().unwrap_or_default()));
+        // `old` and `new` are pairs of name and tag. An image id (`sha256:…`) has no real tag.
         let tag = Some(new.1.to_owned())
             .filter(|tag| old.1 != tag && !tag.is_empty() && new.0 != "sha256");
-        let told =
+        // The version that the new image states in a label or variable, if it has changed.
+        let stated =
             image.versions.as_ref().filter(|it| it.from != it.to).and_then(|it| it.to.clone());
         // A full tag such as `17.2.1` is the shortest way to name the version. A tag such as `17`
         // says less than the version that the image states, so that version comes first.
-        tag.clone().filter(|it| it.matches('.').count() > 1).or(told).or(tag)
+        tag.clone().filter(|it| it.matches('.').count() > 1).or(stated).or(tag)
     };
     let known: Vec<(&str, String)> =
         actions.iter().filter_map(|it| Some((&*it.compose_service, version(it)?))).collect();
@@ -127,6 +141,7 @@ fn versions_of(actions: &[&PastAction]) -> Option<String> {
     }
 }
 
+/// Joins the first few names and counts the others, as in "web, db and 3 more".
 fn listed(mut all: Vec<String>) -> String {
     let rest = all.split_off(all.len().min(LISTED_MAX)).len();
     all.join(", ") + &if rest == 0 { String::new() } else { format!(" and {rest} more") }

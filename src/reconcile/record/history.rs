@@ -45,7 +45,8 @@ fn is_lasting(cause: &Cause) -> bool {
     )
 }
 
-/// Publishes the result and the actions of a run that had the lock of its service.
+/// Publishes the result and the actions of a run that `began` at this time and had the `lock` of
+/// its service. A preview has no result, and publishes nothing.
 pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
     let interrupted =
@@ -54,11 +55,14 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         // An interruption says nothing about the service.
         return;
     }
+    // Waiting while other hosts take their turn to update is no failure.
     let (result, error) = if report.awaits_turn() {
         (Outcome::Deferred, None)
     } else {
         (result, report.error.as_ref())
     };
+    // `Known` wraps a value for storing. `gate` says if enough peer hosts were healthy for a
+    // change.
     let status = RunStatus {
         result: Known(at_rest(result)),
         error: error.map(StoredProblem::from),
@@ -68,29 +72,33 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         until: None,
     };
     let has_worked = !report.tried.is_empty() || !report.failed_builds.is_empty();
-    // A run that only verifies the change of an earlier one ends with `ok`.
+    // A run that only verifies the change of an earlier one ends with `Ok`, but completes a change.
     let result = if has_worked && result == Outcome::Ok { Outcome::Changed } else { result };
     let change = has_worked.then(|| entry(cx, report, &status, result, began));
+    // To adopt is to record containers that were already there, without changing them.
     let has_adopted = report.actions.iter().any(|action| action.reason == Reason::Adopted);
+    // Remarks are findings that need no action. A run that never saw its containers has none.
     let remarks = report.remarks.as_ref();
     // A pass that only heals reuses earlier answers of the registries, so it cannot tell whether
     // they are reachable.
-    let asked = remarks.filter(|_| !cx.clients.is_healing());
-    let unchecked = asked.map(|remarks| unchecked_images(remarks, status.since));
-    let is_open = report.error.is_some() || !report.undecided.is_empty();
-    let seen = (remarks.is_some() && is_open).then(|| sighting::poll(cx, report));
+    let registry_remarks = remarks.filter(|_| !cx.clients.is_healing());
+    let unchecked = registry_remarks.map(|remarks| unchecked_images(remarks, status.since));
+    // After an error, or a change that is not known to be good, ask the engine what still runs.
+    let is_unresolved = report.error.is_some() || !report.undecided.is_empty();
+    let seen = (remarks.is_some() && is_unresolved).then(|| sighting::poll(cx, report));
     // If the engine has just failed to answer, asking for versions would cost a timeout per image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
     let lasting_warnings = report.warnings.iter().filter(|it| is_lasting(&it.cause));
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
-    // A run that finds all in order reads its record only once.
+    // Read the record again only if something has happened. Most runs find all in order.
     let is_eventful =
-        has_adopted || has_worked || is_open || !report.actions.iter().all(Action::is_quiet);
+        has_adopted || has_worked || is_unresolved || !report.actions.iter().all(Action::is_quiet);
     let record = is_eventful.then(|| cx.state.record(&report.name).ok()).flatten();
     let deployed = headline::deployed(report, record.as_ref());
     let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
+    // These warnings name the checks that the verification has left out.
     let waived_checks = report.warnings.iter().filter(|it| it.cause == Cause::Unchecked);
     let output = only_output(cx, report, &status, record.release).filter(|_| !has_worked);
     let details = RunDetails {
@@ -123,19 +131,21 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     publish::event(cx.clients, cx.config, Event::Run(&run));
 }
 
-/// Returns true if the failing containers are as git has long declared them, so that the event must
-/// not blame a commit.
+/// Returns true if containers fail although they match git, as when `db` begins to crash a week
+/// after it was deployed. The event must not blame a commit then.
 fn fails_beside_git(cx: &Context<'_>, report: &ServiceReport) -> bool {
     if report.evidence.is_empty() || report.result != Some(Outcome::Failed) {
         return false;
     }
+    // A position is the stored comparison of one compose service with git. `Broken` means that it
+    // matches git but does not work. A failed change that will be retried may still be the cause.
     let positions = Compared::of(&cx.state, &report.name).unwrap_or_default().positions;
     positions.iter().any(|(_, it)| matches!(it, Position::Broken(_)))
         && !positions.iter().any(|(_, it)| matches!(it, Position::Failed(_, Prospect::Retried)))
 }
 
-/// Wraps the output of failed containers in an entry, for a run that has tried no action. This
-/// entry is no part of the history.
+/// Wraps the output of failed containers (the `evidence`) in an entry, for a run that has tried no
+/// action. `id` is the number of the current release. This entry is no part of the history.
 fn only_output(
     cx: &Context<'_>,
     report: &ServiceReport,
@@ -174,8 +184,8 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
 }
 
 /// Returns the open problem of the service, which is announced when it begins and when it ends.
-/// After a rollback it also names the images that were undone, since a tag can move to another bad
-/// image without a new commit.
+/// After a rollback its `undone` text also gets the ids of the failed images. A tag can move to
+/// another bad image without a new commit, and that has to count as a new problem.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
     let mut problem = report.lasting()?;
     problem.compose_services = headline::troubled(report);
@@ -185,6 +195,7 @@ fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Last
     Some(problem)
 }
 
+/// Lists the images whose registry could not be asked for updates, each with the reason.
 fn unchecked_images(remarks: &Remarks, now: DateTime<Utc>) -> Vec<UncheckedImage> {
     let images = remarks.unasked.iter().map(|(image, unknown)| UncheckedImage {
         image: image.clone(),
@@ -195,9 +206,10 @@ fn unchecked_images(remarks: &Remarks, now: DateTime<Utc>) -> Vec<UncheckedImage
     images.collect()
 }
 
-/// Returns the commit that the events of a run are about. That is the target, unless the service is
-/// held on an earlier release. The baseline of the report would not do: it stays on the old commit
-/// if the target does not resolve, and a notice has to blame the target then.
+/// Returns the commit that the events of a run are about. That is the target (the commit to
+/// deploy), unless an operator holds the service on an earlier release. `baseline.commit` alone
+/// would not do: it also stays on the old commit if the target's compose files are invalid, and a
+/// notice has to blame the target then.
 fn target_commit<'a>(cx: &'a Context<'_>, report: &'a ServiceReport) -> &'a str {
     let is_held = report.baseline.commit != cx.target.id
         && cx.state.record(&report.name).is_ok_and(|record| record.hold.is_some());
@@ -217,8 +229,10 @@ fn release(cx: &Context<'_>, service: &str) -> (u64, BTreeMap<String, DateTime<U
     (record.release, times)
 }
 
-/// What the images of the current release say of their versions, by id.
+/// Returns the version that each image of the current release states in its labels or variables, by
+/// image id.
 fn versions(cx: &Context<'_>, record: &Record) -> BTreeMap<String, VersionChange> {
+    // There is no old image to compare with, so each is compared with empty claims.
     let own = |reference, id| claims_of(cx.clients, reference, id).after(Claims::default());
     record
         .image_pairs()
@@ -226,7 +240,7 @@ fn versions(cx: &Context<'_>, record: &Record) -> BTreeMap<String, VersionChange
         .into_map()
 }
 
-/// The history's entry for an action whose change is pending.
+/// Describes for the status a change that waits; `None` if the action is not such a change.
 fn pending(action: &Action) -> Option<PendingService> {
     let is_pending = action.reason.is_pending() || action.gist == Gist::AwaitsStart;
     let waits = is_pending && action.step == Step::Nothing;
@@ -238,8 +252,8 @@ fn pending(action: &Action) -> Option<PendingService> {
     })
 }
 
-/// The history's entries for the changes that are left running without a verdict, and for the
-/// builds and waits that no action names as its reason.
+/// Describes for the status what waits although no action gives that as its reason: changes that
+/// are left in place without being good, images that a person has to build, and deferred changes.
 fn beside_actions(report: &ServiceReport) -> impl Iterator<Item = PendingService> {
     let undecided = report.undecided.iter().map(|entry| (Reason::Unverified, entry));
     let unbuilt = report.unbuilt.iter().map(|entry| (Reason::NeedsBuild, entry));
@@ -252,7 +266,8 @@ fn beside_actions(report: &ServiceReport) -> impl Iterator<Item = PendingService
     })
 }
 
-/// The targets that were quarantined since the run `began`.
+/// Lists the versions that have failed since the run `began`, and are now kept from being deployed
+/// again (quarantined). `with` names the failed compose service that took this one back with it.
 fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
@@ -294,6 +309,8 @@ fn entry(
 ) -> HistoryEntry {
     let baseline = &report.baseline;
     let wanted = [&report.tried[..], &report.failed_builds].concat();
+    // Find out whether git has caused the change. If so, credit the commit that really touched the
+    // service, which may be older than the target.
     let (by_commit, causes) = causes(&wanted, baseline, moved(cx, baseline));
     let caused_by = by_commit.then(|| earlier_cause(cx, baseline)).flatten();
     let about = cx.git.author_and_subject(caused_by.as_ref().unwrap_or(&baseline.commit));
@@ -306,6 +323,7 @@ fn entry(
         .tried
         .iter()
         .map(|action| past_action(cx, report, action, (&record, &containers), began));
+    // Changes that somebody had made by hand are listed among the causes too.
     let by_hand = report.tried.iter().filter(|action| action.gist == Gist::StartedByHand);
     let by_hand = by_hand.map(|action| format!("{} was {}", action.compose_service, action.detail));
     HistoryEntry {
@@ -337,15 +355,17 @@ fn entry(
     }
 }
 
-/// Returns true if files that the service uses changed since the previous release.
+/// Returns true if files that the service uses differ between the commit of the previous release
+/// and the one that is deployed now, or if this is the first deployment.
 fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
     let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
     // If git fails, the commit is the most likely cause.
     from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
 }
 
-/// The last commit that changed the files of the service, if the target came on top of it. In a
-/// first deployment no single commit stands out.
+/// Returns the last commit since the previous release that changed the files of the service, unless
+/// that is the target itself. If commit A changes `web` and the target B only edits a README, this
+/// is A. A first deployment has no such commit.
 fn earlier_cause(cx: &Context<'_>, baseline: &Baseline) -> Option<String> {
     let Baseline { from, commit, used, .. } = baseline;
     if from.is_empty() {
@@ -372,7 +392,8 @@ fn containers_after(cx: &Context<'_>, tried: &[Action]) -> Vec<Container> {
         .collect()
 }
 
-/// Describes an action of a run that `began` at this time, and has left this record and these containers.
+/// Describes one action for the history. The run `began` at this time, and `record` and
+/// `containers` are the state after it.
 fn past_action(
     cx: &Context<'_>,
     report: &ServiceReport,
@@ -380,13 +401,18 @@ fn past_action(
     (record, containers): (&Record, &[Container]),
     began: DateTime<Utc>,
 ) -> PastAction {
+    // `order` says whether the new container started before the old one stopped, where that was
+    // wanted.
     let (key, order) = (action.key(), report.orders.get(&action.key()));
+    // True if this compose service itself has failed in this run.
     let has_failed =
         record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.is_culprit());
-    // A rollback may name an image only by its id. The reference in the release is then the only
-    // name to show.
+    // `left` is the reference that a rollback by hand has replaced. It is shown as the image
+    // `before`, unless the new image is named only by its id. The reference in the release is then
+    // the only name to show.
     let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
     let left = report.baseline.left_by_order.get(&key).filter(|_| is_named);
+    // A change that is still unverified (it has an attempt) gets no figure for its downtime.
     let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
     let now = containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone());
     let tried = quarantined_image(record, action, began);
@@ -413,6 +439,7 @@ fn past_action(
             versions: action.image.versions.clone().filter(|_| action.makes() && !has_stayed),
         },
         down_ms: match order {
+            // The old container served until the new one took over.
             Some(Order::StartFirst) => report.error.is_none().then_some(0),
             Some(Order::StopFirst(_)) | None => {
                 outage.and_then(|it| downtime::total(cx.clients, containers, it, has_failed))
@@ -424,6 +451,7 @@ fn past_action(
 
 /// Says who has approved the changes among the `tried` actions.
 fn approvals(record: &Record, report: &ServiceReport) -> BTreeSet<String> {
+    // Rollbacks, repairs and starts of an already deployed compose service use no approval.
     let is_change = |it: &&Action| {
         it.gist != Gist::WentBack
             && !it.reason.is_repair()

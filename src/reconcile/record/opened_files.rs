@@ -15,8 +15,9 @@ use crate::stacks::stack::Stacks;
 use crate::state::{Record, StateDir, releases};
 use crate::sys::disk::files::Files;
 
-/// Deletes the decrypted files that a service no longer needs, and updates their list in its
-/// `record`. Returns true if the list has changed, so that the record has to be stored again.
+/// Deletes the decrypted files that a service no longer needs, and updates their list (`opened`) in
+/// its new `record`. `before` is the record from before the run. Returns true if the list has
+/// changed, so that the record has to be stored again.
 pub fn tidy(
     cx: &Context<'_>,
     service: &str,
@@ -24,31 +25,37 @@ pub fn tidy(
     record: &mut Record,
     before: &Record,
 ) -> bool {
+    // The files that git's version of the stacks uses.
     let mut needed: BTreeSet<PathBuf> =
         stacks.list.iter().flat_map(|it| it.resolved.opened.values().cloned()).collect();
+    // All of them are listed already, and no new release can have made a listed file obsolete.
     if needed.is_subset(&record.opened)
         && (record.opened.is_empty() || record.release == before.release)
     {
         return false;
     }
+    // The current release and the earlier ones need their files too, for healing and rollbacks.
     let earlier = releases::load(&cx.state, service);
     let all = earlier.iter().flat_map(|it| it.services()).chain(record.services());
     needed.extend(all.flat_map(|(_, past)| {
         opened::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
     let unneeded = &record.opened - &needed;
+    // A file that cannot be deleted yet stays in the list, so that a later run tries again.
     record.opened = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
     record.opened != before.opened
 }
 
-/// Deletes `files` unless a service other than their `owner` has them. Returns those that have to
-/// stay for now.
+/// Deletes decrypted `files`, except those that the record of a service other than `owner` lists.
+/// Returns the files to try again later: those that a container mounts or whose removal has failed,
+/// or all candidates if the engine does not answer.
 pub fn delete(
     clients: &Clients<'_>,
     state: &StateDir,
     owner: Option<&str>,
     mut files: BTreeSet<PathBuf>,
 ) -> BTreeSet<PathBuf> {
+    // Never delete anything outside renew's folder of decrypted files.
     files.retain(|file| file.parent() == Some(&state.opened()) && file.exists());
     if files.is_empty() {
         return files;

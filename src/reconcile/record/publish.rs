@@ -12,14 +12,17 @@ use crate::problem::{Problem, Trouble};
 use crate::reconcile::report::{Outcome, Report};
 use crate::sys::disk::mount_table::is_read_only;
 
-/// Publishes an event of the pass that `clients` serve.
+/// Publishes an event with the present time and the id of the current pass (`clients.run`).
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
     events::publish(config, clients.clock.now(), Some(&clients.run), event);
 }
 
-/// Publishes the runs that failed so early that they may not have published themselves.
+/// Publishes the error of each run in the `report` that failed before it had noted the commit to
+/// deploy. Such a run may have ended without publishing anything. If it has published its error,
+/// the event stream drops the repetition.
 pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     for service in &report.services {
+        // `baseline.commit` is the commit that the run works towards. It is empty until noted.
         if let Some(problem) = &service.error
             && service.baseline.commit.is_empty()
         {
@@ -29,36 +32,50 @@ pub fn early_failures(clients: &Clients<'_>, config: &Config, report: &Report) {
     }
 }
 
-/// Publishes the problems of a pass. Call it before the runs: after a long run they would be
-/// outdated, and undo the findings of a later pass.
+/// Publishes the complete list of problems that a pass has met outside its runs, such as a failed
+/// fetch. An earlier problem that is not in the list thereby counts as resolved.
+///
+/// Call it before the runs. After a long run the list would be outdated, and could overwrite what a
+/// later pass has published meanwhile.
 pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
+    // A cancelled pass may not have made all its checks, so its list proves nothing.
     if !clients.cancel.is_set() {
         event(clients, config, Event::Pass(&report.problems));
     }
 }
 
-/// Like [`pass`], for a pass that may have `missed` its poll of the remote. People hear only of the
-/// second miss in a row. After a webhook they hear of the first, since no poll may follow for a
-/// long time. They also hear of the first if the state is read-only, where no miss can be counted.
+/// Publishes the problems of a pass like [`pass`], and decides whether people are notified of a
+/// failed fetch. `missed` is the error of the fetch, if this pass is the first to report it.
+///
+/// A single failed fetch is common on a poor link, so the event stream stores it without notifying
+/// people. They are normally notified when the next fetch fails too.
 pub(crate) fn poll(
     clients: &Clients<'_>,
     config: &Config,
     report: &Report,
     missed: Option<&Problem>,
 ) {
-    let tell = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
+    // If this fetch has failed, `StillUnreachable` notifies people of a stored failure that they
+    // have not heard of yet. Without such a stored failure it does nothing.
+    let announce_miss = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
     // `StillUnreachable` tells people of a miss that is already noted. Before `pass` that is the
     // miss of an earlier poll, and after `pass` it is this one.
-    tell();
+    // At this point only the failure of an earlier fetch can be stored, so this is the second one.
+    announce_miss();
+    // This stores the present failure, if there is one.
     pass(clients, config, report);
+    // In two cases people are notified of the very first failure. After a pass on request
+    // (`Wanted`), as by a webhook, no other fetch may follow for a long time. And with a read-only
+    // state directory the failure cannot be stored, so every failure would look like the first.
     if clients.trigger == Trigger::Wanted.name()
         || missed.is_some() && is_read_only(&config.state_dir)
     {
-        tell();
+        announce_miss();
     }
 }
 
-/// Publishes the problem that kept a pass from beginning its runs.
+/// Publishes the problem that kept a pass from beginning its runs, unless renew was only
+/// interrupted.
 pub fn failed_pass(clients: &Clients<'_>, config: &Config, problem: &Problem) {
     if problem.trouble != Trouble::Interrupted {
         event(clients, config, Event::PassFailed(problem));

@@ -21,7 +21,11 @@ use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::history::{SeenImage, Sighting};
 
-/// Compares the containers of a service with its stored release. Also says in a sentence what runs.
+/// Looks at the containers of a service, and compares them with its release: the last good version,
+/// which the record (its state file) describes.
+///
+/// Returns a `Sighting` for the history, which says what is down and which other images are in
+/// place. For people it returns what users get, both as a category (`Serving`) and as a sentence.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or the record cannot be read.
@@ -30,57 +34,72 @@ pub(super) fn poll(
     report: &ServiceReport,
 ) -> Result<(Sighting, (Serving, String)), Problem> {
     let record = cx.state.record(&report.name)?;
+    // Step 1: list the containers of all compose projects concerned.
     let members = members(&record, report);
     let mut containers = Vec::new();
     let mut projects = BTreeSet::from_iter(members.iter().map(|key| &key.project));
+    // Before the first good deployment, the record may not know all projects yet.
     if !record.is_release() {
         projects.extend(report.actions.iter().map(|action| &action.project));
     }
     for project in projects {
+        // "Outgoing" containers are old ones that still run beside their successors.
         containers.extend(cx.clients.engine()?.containers_with_outgoing(project)?);
     }
+    // Ignore replacements that compose has created but not yet put in place.
     containers.retain(|container| !is_temporary(&container.name));
+    // Step 2: fill in the sighting. `release_runs` stays true only if every compose service that
+    // should run has working containers, and none has a container that the release does not list.
     let mut seen = Sighting { release_runs: !members.is_empty(), ..Sighting::default() };
     for key in members {
-        let own: Vec<&Container> = containers.iter().filter(|c| c.belongs_to(&key)).collect();
+        let its_containers: Vec<&Container> =
+            containers.iter().filter(|c| c.belongs_to(&key)).collect();
         let known = record.service(&key);
         let is_new = |one: &&&Container| known.is_none_or(|it| !it.containers.contains(&one.id.0));
-        if let Some(new) = own.iter().find(is_new) {
+        if let Some(new) = its_containers.iter().find(is_new) {
             seen.release_runs = false;
             seen.images.push(image_of(new, &record));
             // If a change that starts the new container first has failed, two versions may run side
             // by side.
             let is_other =
                 |it: &&&Container| it.state == State::Running && it.image_id != new.image_id;
-            seen.images.extend(own.iter().find(is_other).map(|other| image_of(other, &record)));
+            seen.images
+                .extend(its_containers.iter().find(is_other).map(|other| image_of(other, &record)));
         }
+        // A completed one-shot, or a compose service with no replicas, is not meant to run.
         if known.is_some_and(|known| known.completed || known.replicas == 0) {
             continue;
         }
-        seen.release_runs &= !own.is_empty() && own.iter().all(|one| works(&record, one));
-        if own.iter().all(|one| one.state != State::Running) {
+        seen.release_runs &=
+            !its_containers.is_empty() && its_containers.iter().all(|one| works(&record, one));
+        if its_containers.iter().all(|one| one.state != State::Running) {
             seen.down.insert(key);
         }
     }
+    // Step 3: find the health of each compose service that users would miss. `Depth::Present`
+    // inspects only the containers that are down or have just started.
     containers.retain(|it| matters(&record, report, &it.key()));
     let mut health =
         health::of_service(cx.clients, &record, containers.iter(), Depth::Present)?.health;
     // A compose service that was stopped on purpose or has finished counts as down only if the plan
-    // is not content with it, or if nothing else runs.
-    let is_missed = |key: &ServiceKey| {
+    // has something to do or to report for it (its action is not "quiet"), or if nothing else runs.
+    let counts_as_down = |key: &ServiceKey| {
         report.actions.iter().any(|it| it.belongs_to(key) && !it.is_quiet())
             || containers.iter().all(|it| it.state != State::Running)
     };
     health.retain(|key, health| match health {
+        // A job that has finished in a first deployment has never served users.
         Health::Finished if !record.is_release() => false,
-        Health::Stopped | Health::Finished => matters(&record, report, key) && is_missed(key),
+        Health::Stopped | Health::Finished => matters(&record, report, key) && counts_as_down(key),
         _ => matters(&record, report, key),
     });
+    // Step 4: put the result into words.
     let name = &report.name;
     if health.is_empty() && !record.is_release() {
         return Ok((seen, (Serving::NotYet, format!("renew has not deployed {name} yet."))));
     }
     let (serving, mut sentence) = runs_now(name, &health, doubt(&record, report, &containers));
+    // If the commit adds `worker` and that is down, say so although all of the old version runs.
     let unreleased = seen.down.iter().filter(|key| record.service(key).is_none());
     let unreleased = Vec::from_iter(unreleased.map(|key| key.service.as_str()));
     if serving == Serving::OldVersion && !unreleased.is_empty() {
@@ -89,8 +108,9 @@ pub(super) fn poll(
     Ok((seen, (serving, sentence)))
 }
 
-/// Returns true if users would miss the compose service. They miss neither a completed one-shot nor
-/// a compose service that the current release does not have yet.
+/// Returns true if users would miss the compose service if it were down. That is so for those of
+/// the release, except completed one-shots. If there is no release yet, it is also so for all that
+/// git declares, which excludes orphans.
 fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
     match record.service(key) {
         Some(past) => !past.completed,
@@ -99,7 +119,9 @@ fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
     }
 }
 
-/// Says if users are hurt, from the `health` of the compose services that they would miss.
+/// Says whether the service `name` is down, partly down, possibly down or serving, as a category
+/// and as a sentence. `health` has the compose services that users would miss. `doubt` is a reason
+/// not to trust containers that look well.
 fn runs_now(
     name: &str,
     health: &BTreeMap<ServiceKey, Health>,
@@ -108,34 +130,39 @@ fn runs_now(
     use Health::{
         Crashing, Down, Finished, Healthy, Running, Starting, Stopped, Unhealthy, Unknown,
     };
-    let those = |kinds: &[Health]| {
+    // Lists the compose services in one of these states, as in "db, web"; `None` if there are none.
+    let names_with = |kinds: &[Health]| {
         let found = health.iter().filter(|(_, health)| kinds.contains(health));
         let names = Vec::from_iter(found.map(|(key, _)| key.service.as_str()));
         (!names.is_empty()).then(|| names.join(", "))
     };
-    if let Some(lost) = those(&[Down, Stopped, Finished, Crashing]) {
+    if let Some(lost) = names_with(&[Down, Stopped, Finished, Crashing]) {
         let absent =
-            those(&[Down, Stopped, Finished]).map(|it| format!("no container of {it} runs"));
-        let crashing = those(&[Crashing]).map(|it| format!("docker keeps restarting {it}"));
+            names_with(&[Down, Stopped, Finished]).map(|it| format!("no container of {it} runs"));
+        let crashing = names_with(&[Crashing]).map(|it| format!("docker keeps restarting {it}"));
         let why = Vec::from_iter(absent.into_iter().chain(crashing)).join(", and ");
-        return match those(&[Running, Healthy, Starting, Unhealthy, Unknown]) {
+        return match names_with(&[Running, Healthy, Starting, Unhealthy, Unknown]) {
             Some(_) => (Serving::AllBut(lost), format!("{name} is partly down: {why}.")),
             None => (Serving::Nothing, format!("{name} is down: {why}.")),
         };
     }
-    let unhealthy = those(&[Unhealthy]).map(|it| format!("not every container of {it} is healthy"));
+    let unhealthy =
+        names_with(&[Unhealthy]).map(|it| format!("not every container of {it} is healthy"));
     let unknown =
-        those(&[Starting, Unknown]).map(|it| format!("the health of {it} is not known yet"));
+        names_with(&[Starting, Unknown]).map(|it| format!("the health of {it} is not known yet"));
+    // Nothing is certainly down. Give the strongest reason for uncertainty, if there is one.
     match unhealthy.or(doubt).or(unknown) {
         Some(why) => (Serving::Unknown, format!("{name} may be down: {why}.")),
         None => (Serving::OldVersion, "The old version serves.".to_owned()),
     }
 }
 
-/// The reason why containers that look well may not be those of a good release.
+/// Returns a reason why the running `containers` may not work although they look well, or `None` if
+/// they can be trusted to be the good release.
 fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> Option<String> {
     let (mut new, mut is_unproven) = (Vec::new(), !record.is_release());
     for (key, past) in record.services() {
+        // An attempt is a change that was begun and is not known to be good.
         let Some(attempt) = record.attempt(&key) else { continue };
         let running =
             containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
@@ -143,9 +170,11 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
         if ids.is_empty() {
             continue;
         }
+        // The change aims at the released version itself, as a rollback does, and is unverified.
         if attempt.has_goal(past) {
             is_unproven = true;
         } else if !ids.into_iter().any(|id| past.containers.contains(id)) {
+            // Only containers of the change run, and none of the release.
             new.push(key.service);
         }
     }
@@ -153,7 +182,9 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
         let new = new.join(", ");
         return Some(format!("the new version of {new} runs, and is not known to work"));
     }
-    // A container that keeps crashing runs for a moment each time.
+    // The failing containers are still in place if the rollback has failed, or if the deployed
+    // version itself is at fault and was neither rolled back nor is being changed. That they run
+    // proves nothing, since a container that keeps crashing runs for a moment each time.
     let stays_bad = report.error.as_ref().is_some_and(|it| {
         it.cause == Cause::RollbackFailed
             || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
@@ -161,7 +192,8 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
     (stays_bad || is_unproven).then(|| "its containers run, and are not known to work".to_owned())
 }
 
-/// The compose services of the release, and those that git adds and that have failed.
+/// Returns the compose services to look at: those of the release, and those that git adds and whose
+/// first start has failed or is not verified yet.
 fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     let mut members = BTreeSet::new();
     for (project, recorded) in &record.projects {
@@ -169,6 +201,8 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     }
     for action in report.actions.iter().filter(|action| action.reason != Reason::Orphan) {
         let key = action.key();
+        // The quarantine lists failed versions. An entry counts if it is in force (`holds`) and
+        // this compose service failed itself, as opposed to being rolled back along with another.
         let failed = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
         let is_culprit = failed.into_iter().flatten().any(|one| one.holds() && one.is_culprit());
         if is_culprit || record.attempt(&key).is_some() {
@@ -178,13 +212,18 @@ fn members(record: &Record, report: &ServiceReport) -> BTreeSet<ServiceKey> {
     members
 }
 
+/// Returns true if a container runs, and the engine's list shows no failing health check that
+/// counts.
 fn works(record: &Record, container: &Container) -> bool {
     container.state == State::Running && as_listed(record, container) != Health::Unhealthy
 }
 
+/// Describes the image of a container by its id and its reference, such as `shop:2`, with any
+/// secret in the reference hidden.
 fn image_of(container: &Container, record: &Record) -> SeenImage {
     let (service, id) = (container.key(), container.image_id.0.clone());
-    // The engine forgets the reference once that names another image.
+    // The engine stops showing the reference once the tag has moved to another image. So prefer the
+    // reference that the unfinished change (the attempt) has recorded for this image.
     let goal = record.attempt(&service).map(|attempt| &attempt.goal);
     let declared = match goal.filter(|goal| goal.image_id == id) {
         Some(goal) => &goal.image,

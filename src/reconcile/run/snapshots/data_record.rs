@@ -43,14 +43,17 @@ pub fn resume(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Result<(), 
     {
         log::debug!("{problem}");
     }
-    // The change of a killed run must not be judged while its snapshot is out of reach.
+    // The change of a killed run must not be judged while renew could not restore its snapshot, as
+    // when renew's own container no longer mounts the folder.
     record.data.at(CopyStage::Fresh).try_for_each(|copy| require_exchange(&copy.place))?;
     if record.data.at(CopyStage::Restoring).next().is_none() {
         return Ok(());
     }
+    // A restore was cut off. Do not take it up if renew has been asked to stop.
     if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
+    // From now on this run asks the engine itself, and uses no answer shared with other runs.
     scope.cx.clients.round.end_engine_poll();
     log::info!(target: STEP_LOG, "{}: restore the data (from its snapshot)", scope.name());
     scope.cx.clients.show(Doing::new(Phase::Restoring, "the data"));
@@ -79,6 +82,7 @@ pub fn review(
             .map(Action::key)
             .filter(|key| record.attempt(key).is_some())
             .collect();
+        // Ask whether the data would have to stay if every unfinished change failed now.
         let served = Served { if_called: changed.clone(), ..Served::default() };
         let back = data_rollback::find(
             scope,
@@ -89,6 +93,9 @@ pub fn review(
         )?;
         Ok::<_, Problem>(back.is_some_and(|back| back.stays.is_some()))
     };
+    // An attempt is a change that has begun, and an order is a rollback that a person has
+    // requested. Without either, the snapshot is not needed. It stays fresh only if a new version
+    // has containers, and neither that version nor anybody else can have written users' data.
     let stage = if record.attempts.is_empty() && record.order.is_none() {
         CopyStage::Unused
     } else if new_containers(record, observation).next().is_none()
@@ -107,26 +114,32 @@ pub fn review(
 /// services that were taken down for a snapshot or a restore, the record keeps only those that
 /// renew still has to start.
 pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Record) {
-    let is_owed = |key: &ServiceKey| {
+    // It is still down, and has an action that would deal with it but has got no verdict.
+    let awaits_start = |key: &ServiceKey| {
         let mut actions = applied.tried.iter().chain(&plan.actions);
         !applied.verdicts.contains_key(key)
             && !plan.is_running(key)
             && actions.any(|action| action.belongs_to(key) && action.step != Step::Nothing)
     };
+    // The compose services that were stopped or removed for a snapshot or a restore.
     let DataRecord { stopped, removed, .. } = &new.data;
-    // A migration that went back with the data has to run with the next change, whatever `heal` says.
+    // A migration that went back with the data has to run with the next change, whatever `heal`
+    // says.
     let is_undone = |key: &&ServiceKey| {
         new.service(key).is_some_and(|past| past.completed)
             && plan.observation.containers_of(key).next().is_none()
     };
     let undone: Vec<ServiceKey> = stopped.union(removed).filter(is_undone).cloned().collect();
-    new.data.stopped.retain(is_owed);
+    new.data.stopped.retain(awaits_start);
     new.data.stopped.extend(undone);
-    new.data.removed.retain(is_owed);
+    new.data.removed.retain(awaits_start);
     new.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    // The change is over, so no client is kept down for it and no restore is kept in reserve.
     new.data.held.clear();
     new.data.last_resort.clear();
+    // `silences` are the conditions of a restore that is `due`, and are dropped if none is.
     new.data.silences.retain(|_| !new.data.due.is_empty());
+    // Note the build contexts that contain a folder of snapshots.
     let stacks = &plan.target.stacks.list;
     new.data.contexts = contexts_with_copies(scope.service, stacks, &new.data, scope.cx.git);
 }
@@ -143,8 +156,9 @@ pub fn use_last_resort(record: &mut Record) -> bool {
     true
 }
 
-/// Gives up the snapshots that the `new` record no longer keeps, with `n_kept` earlier releases.
-/// Returns a note on each.
+/// Marks the snapshots that are no longer wanted for deletion in the `new` record, and returns a
+/// note on each. `old` is the record from before the run. The service keeps `n_kept` releases
+/// beside the current one.
 pub fn expire(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -159,21 +173,26 @@ pub fn expire(
         return Vec::new();
     }
     let (earlier, current) = (releases::load(&scope.cx.state, scope.name()), new.release);
+    // A snapshot is kept as long as its release is. After that it is a "spare", and the newest
+    // spare may stay for a week if its disk has room. Without a new release, no snapshot changes
+    // sides.
     let is_kept = |copy: &DataCopy| match current == old.release {
         _ if copy.release == current => true,
         true => !copy.is_spare,
         false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
     };
     // If a pull has failed for lack of space, snapshots on the disk of the images make room.
-    let is_short = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
-    let short =
-        is_short.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
+    let is_disk_low = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
+    let full_device =
+        is_disk_low.then(|| folders::device(&scope.cx.clients.info()?.image_folder())).flatten();
+    // A disk that renew's own container cannot see is assumed to have room.
     let has_room = |copy: &DataCopy| {
         !container::sees(&copy.path)
             || free_bytes(&copy.path).is_ok_and(|free| free >= scope.cx.config.disk_floor_bytes)
-                && folders::device(&copy.path) != short
+                && folders::device(&copy.path) != full_device
     };
     let expired = new.data.expire(is_kept, has_room, scope.now());
+    // A spare snapshot is of use only with the images of its release, so those are kept too.
     let spare = earlier.iter().filter(|it| {
         new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
     });
@@ -182,7 +201,8 @@ pub fn expire(
     expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
 }
 
-/// Deletes the snapshots that have a part at one of the `paths`, to make room for a new one.
+/// Deletes snapshots to make room for a new one. `paths` are folders of copies. All other copies of
+/// the same moment go with them, since half of a snapshot is of no use.
 pub fn give_up(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
@@ -217,9 +237,12 @@ fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy) -> String {
 /// Says in the report of a failed change or a rollback what became of the data.
 pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &mut ServiceReport) {
     let (name, data) = (scope.name(), &record.data);
+    // An inner run, such as an automatic rollback, leaves the report to the run that started it.
     if scope.is_inner() || data.copies.is_empty() {
         return;
     }
+    // `held` are the clients that renew kept down during the change. They have not failed
+    // themselves, but their absence may be why the new version did.
     let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
     if has_failed && !data.held.is_empty() {
         report.notes.push(format!(
@@ -227,6 +250,8 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
             names(&data.held)
         ));
     }
+    // A restore sets the replaced data aside, and removes the containers that use it. If that has
+    // happened, say where that data is and how to get it back.
     let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
     if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
         // If a rollback by hand is being undone, the data that is set aside is the snapshot on
@@ -250,6 +275,7 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
         report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
         && let Some((copy, command)) = way_back(name, record)
     {
+        // The data was not restored. Say why, and offer the command that would restore it.
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
         let offer = format!("`{command}` {REPLACES} the snapshot of {taken}");
         let left_out = DataCopy::left_out_of(data.copies.iter().filter(|it| it.is_beside(copy)));
@@ -275,12 +301,16 @@ fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)
     Some((copy, format!("renew restore {name} --copy {}", copy.id())))
 }
 
-/// Returns the snapshot of the current release, if it was taken for this change, if another image
-/// has since failed on its data, or if the service is held. There is none while an order of
+/// Returns the snapshot that would put the data back to the current release, if it is worth
+/// offering. It is if it was taken for this change, if another image has since run on its data and
+/// failed, or if an operator holds the service on this release. There is none while an order of
 /// `renew rollback` is open.
 fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
+    // The quarantine lists the versions that have failed.
     let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
     let last_failure = all.map(|entry| entry.since).max();
+    // `key` used the data with image `id` when the copy was taken. Returns true if it has had
+    // another image since: in the latest failure, or in a change that is left in place unverified.
     let has_other_image = |copy: &DataCopy, (key, id): &(ServiceKey, String)| {
         let failed = record
             .last_quarantine(key)

@@ -45,8 +45,11 @@ pub struct DataRollback {
 
 /// A change, as far as it has been judged.
 pub struct Change<'a> {
+    /// The compose services that it has changed.
     pub changed: &'a Keys,
+    /// Those that have failed.
     pub failed: &'a Keys,
+    /// The failed ones that may have served users nevertheless.
     pub served: &'a Served,
 }
 
@@ -59,8 +62,11 @@ pub struct Served {
     pub if_called: Keys,
 }
 
-/// Finds the snapshot of this change whose data is connected to the compose services `tied` to its
-/// failure. There is none if no new version has run on it, or if it cannot be restored.
+/// Finds the snapshot that was taken for a failed change, and judges whether renew may restore it.
+/// `tied` are the compose services involved in the failure; only data connected to them counts.
+///
+/// Returns `None` if there is no such snapshot, if no changed compose service has run since, or if
+/// a restore is impossible. If a restore is possible but could lose writes, `stays` says why.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -68,6 +74,7 @@ pub fn find(
     change: &Change<'_>,
     tied: &Keys,
 ) -> Result<Option<DataRollback>, Problem> {
+    // A snapshot is `Fresh` while its change is being judged. It has one copy for each folder.
     let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
     let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
@@ -77,12 +84,17 @@ pub fn find(
     let ran = ran(scope, plan, record, change, (&circle, taken))?;
     let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
+    // A restore needs that no container outside this service writes to the data, and that nothing,
+    // such as `on_failure: "keep"`, hinders the rollback of a compose service that uses it.
     let is_possible = ran.keys().any(|key| change.changed.contains(key))
         && users.foreign_writer.is_none()
         && users.keys().iter().all(|key| hindrance(scope, record, key, None).is_none());
     let copies: Option<ChosenSnapshots> = fresh.iter().map(|copy| copy.choice()).collect();
     let Some(copies) = copies.filter(|_| is_possible) else { return Ok(None) };
 
+    // The data stays if it belongs with something that would not go back, if not all of it was
+    // copied, if a person may have repaired it during a pause, or if the new version has served
+    // users. Otherwise it goes back only if every writer but the failed version can be ruled out.
     let verdict = if let Some(tie) = outside_tie(scope, plan, &circle)? {
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
@@ -115,6 +127,8 @@ pub fn late_reason(
     if was_paused(scope, taken)? {
         return Ok(Some(Stays::Paused));
     }
+    // The restore was decided on the condition that certain callers have not talked to an owner.
+    // The record lists these pairs as `silences`. Check that each still holds.
     let silences = &record.data.silences;
     let owners: BTreeSet<&ServiceKey> = silences.iter().map(|(owner, _)| owner).collect();
     if owners.is_empty() {
@@ -122,6 +136,7 @@ pub fn late_reason(
     }
     with_neighbourhood(scope, plan, taken, |host| {
         for container in owners.into_iter().flat_map(|key| plan.observation.containers_of(key)) {
+            // The containers that can reach the owner, as through a shared network.
             for neighbour in host.around(container)? {
                 let pair = (container.key(), neighbour.name);
                 if neighbour.contact != Contact::Never && silences.contains(&pair) {
@@ -129,10 +144,12 @@ pub fn late_reason(
                     return Ok(Some(Stays::Writer(Writer { key: pair.0, way })));
                 }
             }
+            // All other callers, such as programs on the host, are the "outsider". For them, a
+            // silence has the name of the required kind of proof in place of a container's name.
             let (key, outsider) = (container.key(), host.outsider(container)?);
-            let is_owed =
+            let is_required =
                 |proof: &Proof| silences.contains(&(key.clone(), proof.name().to_owned()));
-            if Proof::ALL.iter().any(|proof| is_owed(proof) && !proof.rules_out(&outsider)) {
+            if Proof::ALL.iter().any(|proof| is_required(proof) && !proof.rules_out(&outsider)) {
                 return Ok(Some(Stays::Writer(Writer { key, way: Way::Outsider(outsider) })));
             }
         }
@@ -140,14 +157,15 @@ pub fn late_reason(
     })
 }
 
-/// Returns true if a pause of the service has begun `since` a time. It may be over again.
+/// Returns true if the service is paused now, or a pause has begun `since` a time.
 fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
     let state = &scope.cx.state;
     Ok(pause::active(state, scope.name(), scope.now())?.is_some()
         || events::has_pause(state, scope.name(), since)?)
 }
 
-/// Finds the members of a circle that have run since its snapshot was `taken`, and in which version.
+/// Finds the members of a circle that have run since its snapshot was `taken`, and in which
+/// version.
 fn ran(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -164,13 +182,17 @@ fn ran(
             let seen = members.engine.inspect(&container.id)?;
             seen.map_or(Ok(true), |seen| takes_calls(scope.cx.clients, &seen))
         };
+        // A compose service may have several containers. The checks of `ran.get` keep a replica
+        // from overwriting an earlier finding that makes writes more likely.
         let how = if !changed.contains(&key) {
             Ran::Unchanged
         } else if is_of_release(record, container) || ran.get(&key) == Some(&Ran::Old) {
+            // It was to change, but its old version has run, as after a reboot.
             Ran::Old
         } else if ran.get(&key) == Some(&Ran::Listening)
             || served.if_called.contains(&key) && listens()?
         {
+            // It has failed a check, but still takes calls and so may have served somebody.
             Ran::Listening
         } else if failed.contains(&key) {
             Ran::Failed
@@ -179,6 +201,7 @@ fn ran(
         } else if ran.get(&key) == Some(&Ran::Server)
             || members.engine.inspect(&container.id)?.is_none_or(|seen| may_listen(&seen))
         {
+            // Its new version works, and may listen on a port. A `Worker` listens on none.
             Ran::Server
         } else {
             Ran::Worker

@@ -19,9 +19,11 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::data_scan::Origin;
 use crate::reconcile::snapshots::traffic::may_listen;
 
-/// Enters the snapshot into the plan of a preview. Returns notes on it, on data that it leaves out, and on
-/// the obstacles that a later one would meet.
+/// Adds the stops for the snapshot to the plan of a preview, and returns notes for the user: what
+/// is copied, what is left out, and what a failure would mean. If no snapshot is needed now, the
+/// notes name the obstacles that a later one would meet.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+    // A circle is some data (`places`) with its owners and clients (`members`).
     let (mut notes, mut copied) = (Vec::new(), Circle::default());
     match SnapshotPlan::of(scope, plan, &plan.actions) {
         Ok(Some(snapshot)) => {
@@ -31,6 +33,7 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
             snapshot.enter(plan);
             copied = snapshot.circle;
         }
+        // Only a first start gets here. Any other change has been blocked by the obstacle before.
         Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
         // The blocked change already shows this obstacle in its row of the plan.
         Ok(None) if plan.snapshot.scans.borrow().values().any(Result::is_err) => {}
@@ -51,11 +54,15 @@ pub fn left_out(plan: &Plan) -> Option<String> {
     (!reasons.is_empty()).then(|| format!("left out of the snapshot: {}", reasons.join("; ")))
 }
 
-/// Names the data in the `snapshot` list that is not `copied`, because no compose service with a
-/// new image is connected to it.
+/// Returns a note on data that the `snapshot` list names but that this change does not copy, with
+/// advice. If `web` gets a new image but has no `depends_on` on `db`, renew sees no tie between
+/// them, and does not copy the data of `db`. `copied` is what the snapshot does cover.
 fn untied(scope: RunScope<'_>, plan: &Plan, copied: &Circle) -> Option<String> {
+    // The compose services that get a new image, but neither call for a snapshot nor are part of
+    // it.
     let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
         - &copied.members;
+    // A note is of use only if there is such a compose service, or some other data is copied.
     if untied.is_empty() && copied.places.is_empty() || plan.snapshot.is_first_start {
         return None;
     }
@@ -83,20 +90,25 @@ fn describe(
     if !held.is_empty() {
         notes.push(format!("kept down until the change is judged: {}", names(held)));
     }
+    // A first start has no earlier release to go back to.
     if plan.snapshot.is_first_start {
         return Ok(notes);
     }
+    // renew never restores by itself if `snapshot: true` has left data out, or if the data is tied
+    // to something `outside`, such as a database of another stack.
     if snapshot.is_partial(circle) {
         let why = snapshot.outside.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
         notes.push(format!("if the change fails, the data stays: {why}"));
         return Ok(notes);
     }
+    // Name the other data that the members can write, and that is not copied.
     let mut uncopied = scanner(scope, plan).uncopied(&snapshot.scan.parts)?;
     uncopied.retain(|_, users| !users.is_disjoint(&circle.members));
     if !uncopied.is_empty() {
         let names = Vec::from_iter(uncopied.into_keys()).join(", ");
         notes.push(format!("not in the snapshot, and so not back after a failure: {names}"));
     }
+    // First imagine that every changed member fails.
     let changed = changed & &circle.members;
     let silences = match if_failing(scope, plan, snapshot, &changed)? {
         Ok(silences) => silences,
@@ -105,12 +117,14 @@ fn describe(
             return Ok(notes);
         }
     };
+    // Then imagine that only one fails. The others would work, and so might write.
     for key in changed.iter().filter(|_| changed.len() > 1) {
         if let Err(writer) = if_failing(scope, plan, snapshot, &[key.clone()].into())? {
             notes.push(format!("if only a part of the change fails, the data may stay: {writer}"));
             break;
         }
     }
+    // A silence is a pair of an owner and a possible caller that must not have talked to it.
     if !silences.is_empty() {
         let owners: Keys = silences.iter().map(|(owner, _)| owner.clone()).collect();
         let others: BTreeSet<&str> = silences.iter().map(|(_, other)| other.as_str()).collect();
@@ -132,11 +146,14 @@ fn if_failing(
     snapshot: &SnapshotPlan,
     failed: &Keys,
 ) -> Result<Result<Silences, Writer>, Problem> {
+    // Predict how each member would have run. The `held` ones stay down during the change.
     let mut ran = BTreeMap::new();
     for key in snapshot.circle.members.difference(&snapshot.held) {
         let how = if failed.contains(key) {
             Ran::Failed
         } else if snapshot.changed.contains(key) {
+            // Its new version works. It counts as a server that others may call, unless it is a
+            // one-shot job or its present container listens on no port.
             let mut listens = !snapshot.ties.has_role(key, Role::Job);
             if let Some(present) = plan.observation.containers_of(key).next() {
                 let seen = scope.cx.clients.engine()?.inspect(&present.id)?;
@@ -150,11 +167,15 @@ fn if_failing(
         };
         ran.insert(key.clone(), how);
     }
+    // Take the real neighbours of the members, but assume that there was no traffic: no caller from
+    // outside, and no packet from a neighbour.
     let mut since = since_snapshot::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
     since.outsiders.clear();
     for neighbours in since.neighbours.values_mut() {
         // The clients that will be kept down during the change are still running at this point.
         neighbours.retain(|it| it.key.as_ref().is_none_or(|key| !since.down.contains(key)));
+        // `Direct` contact, as through a shared Unix socket, cannot be watched and so always
+        // counts.
         for neighbour in neighbours.iter_mut().filter(|it| it.contact != Contact::Direct) {
             neighbour.contact = Contact::Never;
         }

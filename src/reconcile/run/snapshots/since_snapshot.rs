@@ -20,8 +20,11 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::neighbours::Neighbourhood;
 use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
 
-/// Collects the neighbours and outside callers of the members of a circle that `ran` since a
-/// snapshot was `taken`.
+/// Collects who could have called the members of a circle since a snapshot was `taken`. `ran` has
+/// the members that have run since, and in which version.
+///
+/// A neighbour is a container that can reach a member. An outsider is any other caller, such as a
+/// program on the host.
 pub fn observe(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -30,12 +33,15 @@ pub fn observe(
     taken: DateTime<Utc>,
 ) -> Result<SinceSnapshot, Problem> {
     with_neighbourhood(scope, plan, taken, |host| {
+        // `beside` has the compose services outside the circle that have run.
         let mut since =
             SinceSnapshot { beside: host.beside(&circle.members)?, ..SinceSnapshot::default() };
         since.down = circle.members.iter().filter(|key| !ran.contains_key(key)).cloned().collect();
+        // The writes of a failed version are what a restore is meant to undo, so skip its callers.
         for (key, _) in ran.iter().filter(|(_, how)| **how != Ran::Failed) {
             for container in plan.observation.containers_of(key) {
                 since.neighbours.entry(key.clone()).or_default().extend(host.around(container)?);
+                // Of several replicas, keep the finding that most suggests a caller.
                 let worst = since.outsiders.entry(key.clone()).or_insert(Outsider::Never);
                 *worst = host.outsider(container)?.max(worst.clone());
             }
@@ -44,8 +50,8 @@ pub fn observe(
     })
 }
 
-/// Polls the traffic a last time, and calls `work` with the result. Only the run that took the
-/// snapshot, at the time `taken`, has seen all traffic since.
+/// Brings the observed network traffic up to date, and calls `work` with a view of which containers
+/// have talked to which since the snapshot was `taken`.
 pub fn with_neighbourhood<T>(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -53,9 +59,11 @@ pub fn with_neighbourhood<T>(
     work: impl FnOnce(&Neighbourhood<'_>) -> Result<T, Problem>,
 ) -> Result<T, Problem> {
     let members = plan.members(scope)?;
-    let mut unseen = Traffic::late(members.keys.clone(), taken);
+    // Only the run that took the snapshot has watched the traffic from the start. Any other run
+    // begins now, with a watch that is marked as late.
+    let mut late_watch = Traffic::late(members.keys.clone(), taken);
     let mut seen = scope.traffic.map(|it| it.borrow_mut()).filter(|it| it.since == taken);
-    let traffic = seen.as_deref_mut().unwrap_or(&mut unseen);
+    let traffic = seen.as_deref_mut().unwrap_or(&mut late_watch);
     traffic.poll(scope.cx.clients)?;
     work(&Neighbourhood::of(members.engine, traffic, &members.keys)?)
 }
@@ -70,6 +78,7 @@ pub fn in_demand(
     clients: &Keys,
 ) -> Result<Keys, Problem> {
     let members = plan.members(scope)?;
+    // Only a client that runs and may listen on a port can be called at all.
     let mut listening = Vec::new();
     for container in clients.iter().flat_map(|key| plan.observation.containers_of(key)) {
         let seen = members.engine.inspect(&container.id)?;
@@ -81,12 +90,17 @@ pub fn in_demand(
     let mut traffic = Traffic::of(clients.clone(), scope.now());
     traffic.poll(scope.cx.clients)?;
     let host = Neighbourhood::of(members.engine, &traffic, &members.keys)?;
+    // Traffic with these shows no hidden need: the members, their sidecars, and the compose
+    // services that the members are declared to need.
     let mut accounted_for = ties.with_sidecars(&circle.members);
     accounted_for.extend(circle.members.iter().flat_map(|key| ties.needs(key)));
     let mut found = Keys::new();
     for container in listening {
         let is_needed = host.around(container)?.iter().any(|neighbour| match &neighbour.key {
+            // A container of this service counts if it has talked to the client, or shares a
+            // network namespace or a socket with it.
             Some(key) => neighbour.contact >= Contact::Seen && !accounted_for.contains(key),
+            // A container of another service counts even without traffic.
             None => true,
         });
         found.extend(is_needed.then(|| container.key()));

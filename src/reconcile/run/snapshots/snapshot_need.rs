@@ -38,8 +38,11 @@ pub const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
 
 /// A snapshot that can be taken.
 pub struct SnapshotPlan {
+    /// The data to copy, and the data that is left out.
     pub scan: DataScan,
+    /// Which compose services own which data, and which are their clients.
     pub ties: DataTies,
+    /// The folders of the data (`places`), with their owners and clients (`members`).
     pub circle: Circle,
     /// The compose services that the run removes, or gives another image.
     pub changed: Keys,
@@ -52,10 +55,11 @@ pub struct SnapshotPlan {
     pub outside: BTreeMap<PathBuf, OutsideTie>,
 }
 
+/// Returns the scanner that finds the data of a service and checks whether it can be copied.
 pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan) -> DataScanner<'a> {
     let RunScope { cx, service, .. } = scope;
-    // Under `snapshot: true`, unfit data is left out and must not fail later, which would block the
-    // change. So a real run probes every place beforehand.
+    // `snapshot: true` means all data that can be copied. A folder that cannot must be left out
+    // now, since a failed copy would block the change. So a real run tests every folder beforehand.
     let is_final = service.snapshots_all_data() && !scope.is_preview();
     let probe = if is_final { Probe::Everywhere } else { Probe::InDoubt };
     DataScanner { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
@@ -75,6 +79,7 @@ pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, Data
 /// Returns the compose services to which `actions` give an image that calls for a snapshot. If the
 /// listed data cannot be found, every new image counts.
 pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+    // `start_first` is meant to avoid downtime, so a new image of a mere client stops no database.
     let snapshot_for = if scope.service.starts_first() {
         SnapshotFor::Owners
     } else {
@@ -87,7 +92,9 @@ pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     due
 }
 
-/// The compose services to which `actions` give another image, if snapshots concern them.
+/// Returns the compose services to which `actions` give another image, if this run takes snapshots.
+/// Left out are those that the configuration exempts, and those whose data an earlier run has
+/// already `copied` for this change.
 pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let wanted = actions.iter().filter(|action| {
         plan.snapshot.is_wanted
@@ -98,14 +105,20 @@ pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys 
     wanted.filter(|action| changes_image(plan, action)).map(Action::key).collect()
 }
 
+/// Returns true if an action gives its compose service another image than the release has. That
+/// includes a compose service that is new.
 fn changes_image(plan: &Plan, action: &Action) -> bool {
     let (key, observation) = (action.key(), &plan.observation);
+    // A compose service whose change has to wait stays on the version of its release.
     let Some(declared) =
         plan.target.desired.service(&key).filter(|_| plan.target.follows_git(&key))
     else {
         return false;
     };
     let image = observation.observed.image_of(&key, &declared.image).unwrap_or_default();
+    // The reason of the action may not show the new image. So also ask if an earlier run has
+    // `begun` to change it, and compare with the release: by id, or by reference if it is not
+    // pulled yet.
     matches!(action.reason, Reason::Image | Reason::Build)
         || plan.snapshot.begun.contains(&key)
         || observation.record.service(&key).is_none_or(|past| match &image.local_id {
@@ -114,7 +127,7 @@ fn changes_image(plan: &Plan, action: &Action) -> bool {
         })
 }
 
-/// The compose services that `actions` replace, signal or remove.
+/// Returns the compose services whose containers `actions` create, replace, signal or remove.
 fn acted_on(actions: &[Action]) -> Keys {
     let acting = actions.iter().filter(|it| it.step != Step::Nothing && !it.starts_again());
     acting.map(Action::key).collect()
@@ -126,7 +139,8 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
     let places = ties.circle(due).places;
     let mut listed = listed.clone();
     listed.retain(|place, _| places.contains(place));
-    // If the move of a database's folder is refused, the folder that git names is not its data.
+    // A refused change may be one that moves the folder of `db`. The folder that git names then
+    // does not have its data, so copying it would be useless.
     for owner in plan.actions.iter().filter(|action| action.reason == Reason::Refused) {
         let why = format!("the change of {} is refused ({})", owner.compose_service, owner.detail);
         let obstacle = impossible(why, "resolve that first");
@@ -134,6 +148,7 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
             if !ties.owners(&[place.clone()].into()).contains(&owner.key()) {
                 continue;
             }
+            // Data that a person has listed must be copied. Other data is only left out.
             if wanted.origin == Origin::Named {
                 return Err(obstacle);
             }
@@ -191,9 +206,12 @@ impl SnapshotPlan {
         let ((_, ties), scan) = (data(scope, plan)?, scan(scope, plan, &due)?);
         let circle =
             if scan.left_out.is_empty() { ties.circle(&due) } else { copied_circle(ties, &scan) };
+        // There is nothing to copy: no data exists, or a first start finds only empty folders.
         if scan.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
             return Ok(None);
         }
+        // Stopping containers needs enough healthy peer hosts. Ask the gate, which checks that,
+        // about the restarts that the snapshot would cause.
         let (stopping, mut stops) = (plan.to_stop(scope, ties, &circle.members), Vec::new());
         restarts(&mut stops, &stopping);
         plan.gate(scope).check(&mut stops, &plan.observation)?;
@@ -207,11 +225,13 @@ impl SnapshotPlan {
             action.step == Step::Remove || action.makes() && changes_image(plan, action)
         });
         let changed = changing.map(Action::key).collect();
-        let (mut outside, mut open) = (BTreeMap::new(), circle.places.clone());
-        while let Some(place) = open.pop_first() {
+        // The data may fall into several independent circles. Look once in each for a tie to the
+        // outside.
+        let (mut outside, mut unchecked) = (BTreeMap::new(), circle.places.clone());
+        while let Some(place) = unchecked.pop_first() {
             let tied = ties.circle(&ties.owners(&[place.clone()].into()));
             outside.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
-            open = &open - &tied.places;
+            unchecked = &unchecked - &tied.places;
         }
         let (ties, held) = (ties.clone(), Keys::new());
         let mut snapshot = SnapshotPlan { scan, ties, circle, changed, stopping, held, outside };
@@ -231,18 +251,21 @@ impl SnapshotPlan {
         let mut running: Keys = plan.observation.containers.iter().map(Container::key).collect();
         running.retain(|key| plan.is_running(key));
         let (acted_on, changed) = (acted_on(actions), self.changed.clone());
+        // First find the candidates. Then exclude those that a running container seems to need
+        // although no compose file says so (`in_demand`).
         let mut parts = Parts { acted_on, changed, running, in_demand: Keys::new() };
         parts.in_demand = in_demand(scope, plan, (ties, circle), &ties.held(circle, &parts))?;
         // A client that has crashed is held too, or healing would start it during the change.
         let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
         let returning: Keys = self.stopping.iter().map(Container::key).chain(starting).collect();
         let mut held = &ties.held(circle, &parts) & &returning;
+        // Holding a client is pointless if its data would not be restored automatically anyway.
         held.retain(|key| !self.is_partial(&ties.circle(&[key.clone()].into())));
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` lacks something of a circle, so that renew restores none of
-    /// its data by itself.
+    /// Returns true if `snapshot: true` has left out some data of a circle, or the circle is tied
+    /// to something outside. renew then restores none of its data by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
         circle
             .places
@@ -280,7 +303,8 @@ pub fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
     keys.into_iter().map(|key| key.service.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-/// Blocks the changes among `actions` that need a snapshot, if none can be taken.
+/// Returns the compose services whose change needs a snapshot that cannot be taken, each with the
+/// obstacle. A first start is never blocked.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
     let obstacle =
         SnapshotPlan::of(scope, plan, actions).err().filter(|_| !plan.snapshot.is_first_start);
@@ -295,6 +319,7 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked 
 pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
     let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
     let (_, ties) = data(scope, plan).ok()?;
+    // Finds a job that the snapshot would stop, and that the change does not touch anyway.
     let find_in = |circle: Circle| {
         let mut stopping = plan.to_stop(scope, ties, &circle.members).into_iter();
         stopping.find(|it| {
@@ -302,6 +327,8 @@ pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Opti
         })
     };
     let job = find_in(ties.circle(&due))?;
+    // The data is scanned only once there is such a job. If the scan leaves data out, fewer
+    // containers stop, and the job may not be among them.
     match scan(scope, plan, &due) {
         Ok(scan) if !scan.left_out.is_empty() => find_in(copied_circle(ties, &scan)),
         _ => Some(job),
@@ -328,14 +355,17 @@ pub fn await_job(
     Ok(())
 }
 
-/// Makes `actions` start the `stopped` containers again, unless they replace or remove them.
+/// Extends `actions` so that each `stopped` container is started again, unless an action already
+/// replaces or removes it.
 pub fn restarts(actions: &mut Vec<Action>, stopped: &[Container]) {
     for container in stopped {
         let (key, id) = (container.key(), container.id.0.clone());
         // A container reads its changed files when it starts again, so it needs no signal.
         actions.retain(|action| !action.belongs_to(&key) || action.step != Step::Signal);
         let mut own = actions.iter_mut().filter(|action| action.belongs_to(&key));
+        // A removal of other replicas does not deal with this container.
         match own.find(|action| action.step != Step::Remove || action.containers.contains(&id)) {
+            // Other containers of the compose service are started already, so this one joins them.
             Some(action) if action.starts_again() && !action.containers.contains(&id) => {
                 action.containers.push(id)
             }
