@@ -58,8 +58,6 @@ pub(crate) fn poll(
     // If this fetch has failed, `StillUnreachable` notifies people of a stored failure that they
     // have not heard of yet. Without such a stored failure it does nothing.
     let announce_miss = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
-    // `StillUnreachable` tells people of a miss that is already noted. Before `pass` that is the
-    // miss of an earlier poll, and after `pass` it is this one.
     // At this point only the failure of an earlier fetch can be stored, so this is the second one.
     announce_miss();
     // This stores the present failure, if there is one.
