@@ -74,13 +74,19 @@ pub use preview::{preview, resolve_only};
 /// Time that the compose process of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The progress of a run; none before it has a plan.
+/// The stage, plan and results of a run so far. It is `None` until the run has a plan.
 type State = Option<Progress>;
 
-/// Takes a run to its next stage. The numbered steps are those of docs/reconcile.md. A step that
-/// has to wait leaves through `?` like an error; its stage stays, and the next call continues it.
+/// Carries out the present stage of a run, and sets the next one. The numbered steps are those of
+/// docs/reconcile.md. A step that has to wait leaves through `?` like an error; its stage stays,
+/// and the next call continues it.
+///
+/// `plan` has the actions to take, `applied` collects what became of them, and `report` is the
+/// output for the user. `predict_run` lets a step ask for a dry run of another service.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, applied, report }) = run else {
+        // This is the first call. Before anything is planned, finish a restore of data that a
+        // killed run has begun.
         data_record::resume(scope, record)?;
         // 1. Review probation
         // 2. Resolve
@@ -88,14 +94,19 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 4. Plan
         // 5. Ask the gate
         let Opening { mut plan, applied, report } = opening::open(scope, record, predict_run)?;
+        // The compose files may have added settings (`x-renew`), which apply from here on.
         let service = Arc::clone(&plan.target.service);
         let scope = scope.with(&service);
+        // Decide whether the snapshot of a killed run may still be restored automatically.
         data_record::review(scope, &plan, record)?;
+        // Protect the images of the deployed version from pruning, since a rollback needs them.
         old_images::secure(scope, &mut plan, record);
         *run = Some(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report });
         return Ok(());
     };
     *stage = match stage {
+        // Wait for hooks that were already running when the run began. That may take long, so the
+        // plan is made again afterwards.
         Stage::AwaitHooks(wait) => {
             wait.advance(scope, plan)?;
             builds::replan(scope, plan, record, applied)?;
@@ -103,32 +114,38 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 6. Build
         Stage::Build(building, meanwhile, inner) => {
+            // A build is slow. If a container goes down meanwhile, an `inner` run heals it. An
+            // inner run that has begun is continued until it ends.
             if inner.is_some() || building.is_waiting && meanwhile.needs_healing(scope, record) {
                 let healed = advance(scope.beside_build(), record, inner);
                 meanwhile.conclude(scope, healed, record)?;
             }
             building.advance(scope, plan, record, (applied, report))?;
+            // Postpone this run if another service has to go first, for example because it creates
+            // a network that this one needs.
             handover::yield_to_provider(scope, plan)?;
             Stage::pull(scope, plan, record)?
         }
         // 7. Pull
         Stage::Pull(early_starts, pulling) => {
+            // Start the containers that are down first, so that a slow pull does not delay them.
             restarts::apply(early_starts, scope, plan, record, applied, report)?;
             pulling.advance(scope, plan, record, &applied.tried)?;
             Stage::Admit(Admission::default())
         }
-        // 8. Admit
+        // 8. Admit: check the plan before any container stops
         Stage::Admit(checks) => {
             let course =
                 checks.advance(scope, plan, (record, applied), &mut report.notes, predict_run)?;
-            // 9. Go back
+            // 9. Go back: restore data from a snapshot first, if that is due
             Stage::go_back_or_ahead(course, scope, plan, record, (applied, report))?
         }
         // 10. Take a snapshot
         Stage::Snapshot(snapshotting) => {
             snapshotting.advance(scope, plan, record, applied, report)?;
-            // 11. Move the files
+            // 11. Move the files: update the working tree, and note the files that still differ
             applied.unmoved = files::move_for(scope, plan, record)?;
+            // `todo` has the actions that no check has blocked.
             let todo = Todo::select(plan, applied, &mut report.notes);
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?
         }
@@ -148,13 +165,15 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
         }
         // 15. Record
-        Stage::Record(owed) => {
-            restarts::apply(owed, scope, plan, record, applied, report)?;
+        Stage::Record(pending_starts) => {
+            // Start what is still down because of a snapshot, such as the clients of a database.
+            restarts::apply(pending_starts, scope, plan, record, applied, report)?;
             restarts::start_unreached(scope, plan, record, applied)?;
             Stage::CleanUp(Ok(outcome::record(scope, plan, record, applied, report)?))
         }
         // 16. Clean up
         Stage::CleanUp(end) => {
+            // Restart a proxy whose upstream container has come back at another IP address.
             restarts::follow_addresses(scope, plan, applied);
             Stage::Done(summary::finish(scope, plan, record, applied, end, report))
         }
@@ -163,22 +182,25 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
     Ok(())
 }
 
-/// Takes steps until the run ends or has to wait.
+/// Calls `reconcile` until the run ends or has to wait. Inner runs are driven by this too.
 fn advance(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
     run: &mut State,
 ) -> Resumable<ServiceReport> {
     loop {
+        // Use the settings of the plan, or those of the last run while there is no plan yet.
         let service = run.as_ref().map_or_else(
             || Arc::new(settings::recorded(scope, record)),
-            |it| Arc::clone(&it.plan.target.service),
+            |progress| Arc::clone(&progress.plan.target.service),
         );
         let scope = scope.with(&service);
         if let Some(progress) = run {
             progress.track(scope, record);
         }
         match (reconcile(scope, record, run), run.as_mut()) {
+            // A run that has a plan does not just return on a failure, since it may have to clean
+            // up. `fail` chooses the stage at which it goes on.
             (Err(Halt::Failed(problem)), Some(progress)) => progress.fail(scope, record, problem),
             (stepped, _) => stepped?,
         }
@@ -192,10 +214,13 @@ fn advance(
 /// A run of one service. Between its turns it needs no thread, and keeps its lock and its secrets.
 #[derive(Default)]
 pub struct Run {
+    /// The secrets that the run has learned, which are masked in its output.
     secrets: RunSecrets,
     /// The time at which its pass chose the target, if the run may begin long after that.
     chosen_at: Option<DateTime<Utc>>,
+    /// The state of its wait for the lock, while another run has that.
     lock_wait: LockWait,
+    /// The state of the run from the moment at which it has the lock.
     locked: Option<Box<Locked>>,
 }
 
@@ -208,7 +233,9 @@ struct Locked {
     began: DateTime<Utc>,
     record: Record,
     state: State,
+    /// The network traffic seen since a snapshot. It decides whether that may still be restored.
     traffic: RefCell<Traffic>,
+    /// How the compose services compare with git after the run. It is stored when the run ends.
     compared: RefCell<Option<Compared>>,
 }
 
@@ -230,8 +257,9 @@ impl Run {
     ) -> Result<Option<ServiceReport>, Wakeup> {
         let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
         let done = match (self.lock_and_advance(cx, service), cx.clients.round.needed()) {
-            // A run that relies on what another pass has read may start neither git nor compose. If
-            // it tried to, its result is void.
+            // To save work, runs share what one of them has read from git and the engine (a *poll*
+            // of their *round*). `needed` is set if that was not enough for this run, as when it
+            // tried to start git or compose. Its result is then void.
             (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
             (done, _) => done,
         };
@@ -246,10 +274,13 @@ impl Run {
                 return Ok(None);
             }
         };
+        // The run is over, and the lock is released after this block. Store and publish the result,
+        // unless the run was postponed for another service and so has none.
         if let Some(mut locked) = self.locked.take().filter(|_| !cx.queue.is_postponed(name)) {
             let is_news = compared::store(cx, &locked.lock, locked.compared.take(), &report);
             history::publish(cx, &locked.lock, &report, locked.began);
             let has_worked = locked.tracker.take().is_some_and(|tracker| tracker.has_steps());
+            // Signal to those who follow the deployment that there is something new to read.
             if is_news || has_worked {
                 answers::announce_change(cx.config);
             }
@@ -265,15 +296,18 @@ impl Run {
     ) -> Resumable<ServiceReport> {
         let (name, clock) = (service.name.as_str(), cx.clients.clock);
         if let Some(locked) = &mut self.locked {
+            // The run continues after a wait, so later runs must not use a poll from before now.
             cx.clients.round.expect_change();
             return locked.advance(cx, service);
         }
+        // The rest is the beginning of a run. Register the configured secrets before any output.
         secrets::know(of_service(service));
         if let Some(report) = pause::paused(cx, service)? {
             return Ok(report);
         }
         pause::remove_expired(cx, service);
         let lock = take_lock(cx, service, &mut self.lock_wait)?;
+        // A compose or script process of a killed run may still be at work, and would interfere.
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
             log::warn!("{name}: stopped a process that a killed run had left behind");
         }
@@ -282,14 +316,18 @@ impl Run {
         let locked =
             Locked { tracker, lock, began: clock.now(), record, state: None, traffic, compared };
         let locked = self.locked.insert(Box::new(locked));
+        // Use a shared poll of the engine only if it is newer than the state of this service.
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
         let record = RunScope::sync(cx, service, &locked.lock).load_record();
+        // A newer renew has written the record, so this one cannot use it and the run fails. It
+        // still starts the stopped containers of that record, so that they do not stay down.
         if record.as_ref().is_err_and(|problem| problem.cause == Cause::StateNewer)
             && let Err(problem) = blind::start_stopped(cx.clients, &cx.state, service)
         {
             log::warn!("{name}: {problem}");
         }
         locked.record = record?;
+        // Going on towards an outdated commit would undo a newer deployment.
         if self.chosen_at.is_some_and(|at| is_overtaken(cx, &locked.record, at)) {
             // The history stays as the newer run has left it.
             self.locked = None;
@@ -303,7 +341,10 @@ impl Run {
 }
 
 impl Locked {
+    /// Takes steps until the run ends or has to wait, with the state that was kept since its last
+    /// turn.
     fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
+        // Take another sample of the traffic, if one is due.
         self.traffic.get_mut().keep_up(cx.clients);
         let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
         let scope = RunScope { traffic, compared, ..RunScope::sync(cx, service, &self.lock) };
@@ -311,6 +352,8 @@ impl Locked {
         cx.clients.tracker.replace(self.tracker.take());
         let turn = advance(scope, &mut record, &mut self.state);
         self.tracker = cx.clients.tracker.take();
+        // The run is about to wait. If it has just begun its work, or reached the containers,
+        // announce that now and not only at its end.
         if matches!(turn, Err(Halt::Wait(_)))
             && self.tracker.as_mut().is_some_and(Tracker::take_news)
         {
@@ -322,14 +365,17 @@ impl Locked {
 
 /// Returns true if a later pass has deployed another commit, as a push does during a slow sync.
 fn is_overtaken(cx: &Context<'_>, record: &Record, chosen_at: DateTime<Utc>) -> bool {
+    // The record has changed since this run's commit (`cx.target`) was chosen. It is not wholly at
+    // that commit: `behind` means that a part of it has moved past `record.commit`. And another
+    // commit has been checked out last.
     record.at.is_some_and(|at| (chosen_at..=cx.clients.clock.now()).contains(&at))
         && (record.behind || record.commit != cx.target.id)
         && commits::head(&cx.state).is_some_and(|(newest, _)| newest != cx.target.id)
 }
 
-/// Takes the lock of a service. If another run has it, this run is skipped. It waits first only if
-/// it is told to, or has a partner in a handover (another service with which it exchanges a port, a
-/// name or data).
+/// Takes the lock of a service. If another run has it, this run is skipped, and the skip is
+/// recorded. It first waits for the lock only if its caller asks for that, or if it has a partner
+/// in a handover (another service with which it exchanges a port, a name or data).
 fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resumable<ServiceLock> {
     let name = service.name.as_str();
     match cx.state.lock(name) {
@@ -343,6 +389,8 @@ fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resuma
             } else if cx.queue.has_partner(name) {
                 wait.retry(handover::PARTNER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
             }
+            // `retry` leaves through `?` while time remains, so here the run has given up waiting
+            // or was not to wait at all.
             let now = cx.clients.clock.now();
             Err(skipped::record(&cx.state, name, busy, service.longest_wait(), now).into())
         }

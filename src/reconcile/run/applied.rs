@@ -23,15 +23,16 @@ use crate::state::Record;
 use crate::state::history::ContainerEvidence;
 use crate::state::record::consent::ConsentRequest;
 
-/// The fate of the actions of a plan.
+/// What became of the planned actions of a run. The *release* is the deployed and verified version
+/// of the service, and a *change* is an action that deploys another version.
 #[derive(Default)]
 pub struct Applied {
     /// The commit of the release before the run; empty before the first.
     pub previous_commit: String,
-    /// The `x-renew` settings that the previous run went by.
+    /// The settings from the `x-renew` blocks of the compose files, as the previous run had them.
     pub earlier_settings: Vec<Block>,
-    /// The refused changes for which the previous run has offered an ID, with which a commit can
-    /// accept them.
+    /// The changes that the previous run has refused, with the ID that a commit has to list in
+    /// order to accept them.
     pub(crate) earlier_request: Option<ConsentRequest>,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
@@ -56,15 +57,17 @@ pub struct Applied {
     pub stopped_for_data: Option<(DataTies, Vec<Container>)>,
     /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,
-    /// Files that are not as the target has them after the move.
+    /// The files of the working tree that still differ from the commit after this run has updated
+    /// the tree.
     pub unmoved: Unmoved,
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
-    /// What a preview has found out about the slot of the lease, which it does not take.
+    /// In a preview, whether this host would get a slot of the lease by which hosts take turns.
     pub slot: Option<SlotForecast>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
-    /// The compose services that were good before their soak.
+    /// The compose services that had come up well before their soak, the time for which new
+    /// containers must stay up. They may have failed since.
     pub verified: BTreeSet<ServiceKey>,
     /// The state of the service right before the change.
     pub initial_state: InitialState,
@@ -74,17 +77,20 @@ pub struct Applied {
     pub restarted: BTreeSet<ServiceKey>,
     /// Compose services that are not good and are not rolled back, each with the reason.
     pub skipped_rollbacks: BTreeMap<ServiceKey, String>,
-    /// The compose services whose change stays open, so that the next run judges it.
+    /// The compose services whose change stays *open*: it is neither accepted nor rolled back, and
+    /// the next run judges it.
     pub open: BTreeSet<ServiceKey>,
-    /// The open changes that are no longer excused by being visibly at work, each with its problem.
+    /// The open changes that have stalled, each with its problem. A slow start is tolerated only
+    /// while the container is visibly at work.
     pub stalled: BTreeMap<ServiceKey, Problem>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
 }
 
 impl Applied {
-    /// No effects yet, after the first observation of a run.
+    /// Returns the state of a run that has done nothing yet, from its first observation.
     pub fn new(observation: &Observation, record: &Record) -> Applied {
+        // `outgoing` are old containers that still run beside their successors.
         let all = observation.containers.iter().chain(&observation.outgoing);
         let running = all.filter(|c| c.state == State::Running);
         let ran_before = running.map(|c| c.id.clone()).collect();
@@ -101,7 +107,8 @@ impl Applied {
         self.verdicts.get(key) == Some(&Verdict::Good)
     }
 
-    /// The changes of an earlier run on which this one has reached a verdict, without acting on them.
+    /// The changes of an earlier run that this run has only judged, with a final result. For
+    /// example, a run was killed after it created the new `web`, and this one found it healthy.
     pub fn concluded(&self) -> impl Iterator<Item = &Action> {
         self.resumed.iter().filter(|action| {
             let key = action.key();
@@ -111,7 +118,7 @@ impl Applied {
         })
     }
 
-    /// Notes the containers that `actions` are about to replace.
+    /// Notes the IP addresses of the containers that `actions` are about to replace.
     pub fn remember_addresses(&mut self, observation: &Observation, actions: &[Action]) {
         for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
             let addresses = observation.containers_of(&key).flat_map(Container::addresses);
@@ -120,8 +127,9 @@ impl Applied {
         }
     }
 
-    /// While a change stays open, moves the actions without a verdict from `tried` to `postponed`,
-    /// since they wait for that change. Removals stay in `tried`.
+    /// If a change stays open, moves the actions without a verdict from `tried` to `postponed`. For
+    /// example, `web` was not reached because the new `db` is still starting. Removals stay in
+    /// `tried`, since they need no verdict.
     pub fn postpone_unreached(&mut self) {
         let unreached = self.tried.extract_if(.., |action| {
             !self.open.is_empty()
@@ -131,7 +139,7 @@ impl Applied {
         self.postponed.extend(unreached);
     }
 
-    /// The compose services that are left without a verdict, each with the reason.
+    /// The compose services that verification has found neither good nor bad, each with the reason.
     pub fn undecided(&self) -> impl Iterator<Item = (&ServiceKey, &String)> {
         self.verdicts.iter().filter_map(|(key, verdict)| match verdict {
             Verdict::Undecided(why) => Some((key, why)),
@@ -139,7 +147,7 @@ impl Applied {
         })
     }
 
-    /// The compose services that need a human, and their problems.
+    /// The compose services that have failed or stalled and so need a human, with their problems.
     pub fn troubled(&self) -> BTreeMap<ServiceKey, Problem> {
         self.failed().into_iter().chain(self.stalled.clone()).into_map()
     }

@@ -31,7 +31,8 @@ const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
 pub struct SkippedImages {
     /// All of them, each with its latest problem.
     pub all: UnavailableImages,
-    /// Those among them for which the registry gives no other cause than before.
+    /// Those among them that still fail for the recorded cause, as far as is known. The others are
+    /// now refused by their registry for a new cause.
     pub in_backoff: UnavailableImages,
 }
 
@@ -44,6 +45,8 @@ pub fn skipped_images<'i>(
 ) -> SkippedImages {
     let mut in_backoff = UnavailableImages::new();
     for image in images.filter(|_| may_wait(scope)) {
+        // An image is skipped if its delay is for this very version and has not run out, and if
+        // there is no sign that the cause is gone (see `awaited`).
         if let Some(delay) = record.delays.find(DelayKey::Image(image))
             && let version = version_of(image, plan, &Cause::from_key(&delay.failure.reason))
             && let Some(problem) = delay.problem(&version, scope.now())
@@ -52,6 +55,8 @@ pub fn skipped_images<'i>(
             in_backoff.insert(image.clone(), problem);
         }
     }
+    // The registry may know a more current cause, such as a missing tag where there was a network
+    // error. It knows nothing about an image that is built on this host.
     let mut all = overtaken(&mut in_backoff, |image| match build_of(image, &plan.observation) {
         Some(_) => None,
         None => scope.cx.clients.refusal(image),
@@ -60,8 +65,9 @@ pub fn skipped_images<'i>(
     SkippedImages { all, in_backoff }
 }
 
-/// Finds the compose services of `actions` whose back-off has not ended. A compose service is
-/// retried as soon as a dependency is acted on; a `blocked` dependency does not count.
+/// Finds the compose services of `actions` whose back-off has not ended, each with its last
+/// problem. `web` is retried at once if this run acts on its dependency `db`, which may mend it,
+/// unless `db` is `blocked`.
 pub fn delayed_services(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -85,18 +91,21 @@ pub fn delayed_services(
             acted_on.insert(key);
         }
     }
-    // Dependencies are transitive, so one round also frees the dependents of a retried service.
+    // `dependencies_of` includes indirect dependencies, so one pass also frees the dependents of a
+    // compose service that is retried.
     delayed.retain(|key, _| plan.target.dependencies_of(key).is_disjoint(&acted_on));
     delayed
 }
 
-/// Returns true unless the run is a rollback, or a person waits for it.
+/// Returns true if back-offs apply to this run. They do not in a rollback, nor if a person waits
+/// for the run.
 fn may_wait(scope: RunScope<'_>) -> bool {
     Check::BackOff.applies_to(scope.kind) && !scope.cx.clients.urgency.skips_backoff()
 }
 
-/// Vetoes the compose services that are in back-off. Returns notes that say when they, and the images
-/// in back-off, are tried again.
+/// Vetoes the compose services that are in back-off, so that their actions are not taken. `tried`
+/// are the actions that the run has taken already. Returns notes that say when those compose
+/// services, and the images in back-off, are tried again.
 pub fn veto(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -110,21 +119,26 @@ pub fn veto(
         delayed.remove(&action.key());
     }
     plan.vetoes.add_services(Source::Delay, delayed.clone());
+    // `NotRequested` marks the images that this run has skipped because of their back-off.
     let images = plan.vetoes.images_of(Source::NotRequested);
     let keys =
         images.iter().map(|it| DelayKey::Image(it)).chain(delayed.keys().map(DelayKey::Service));
     keys.filter_map(|key| record.delays.find(key)).map(|delay| delay.note(scope.name())).collect()
 }
 
-/// The back-offs after a run: longer for each try that failed, unchanged where nothing was tried.
+/// Returns the back-offs to store after a run: longer for each try that failed, unchanged where
+/// nothing was tried, and none for what has succeeded.
 pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> Delays {
     let (mut delays, now) = (Vec::new(), scope.now());
     let not_requested = plan.vetoes.images_of(Source::NotRequested);
+    // First the images that this run could not get.
     for (image, problem) in &plan.vetoes.images() {
+        // Such a cause can be checked without asking a registry, so it needs no delay.
         if problem.cause.retry() == Retry::NextRun {
             continue;
         }
         let before = record.delays.find(DelayKey::Image(image));
+        // A try that was interrupted or skipped is no new failure, so the old delay stays as it is.
         if problem.trouble == Trouble::Interrupted || not_requested.contains(image) {
             delays.extend(before.cloned());
         } else {
@@ -136,10 +150,13 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
             delays.push(delay);
         }
     }
+    // A run that only heals during a build does not look at all images. It must not drop the delays
+    // of the others.
     if scope.is_beside_build() {
         let untried = |it: &&Delay| plan.vetoes.image(it.name()).is_none();
         delays.extend(record.delays.of_images().filter(untried).cloned());
     }
+    // Then the compose services, by the verdict (the result of verification) on each.
     for action in plan.actions.iter().filter(|action| counts_as_try(action, &plan.observation)) {
         let key = action.key();
         let before = record.delays.find(DelayKey::Service(&key));
@@ -152,6 +169,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
             continue;
         }
         match applied.verdicts.get(&key) {
+            // It has not failed, so its back-off ends.
             Some(Verdict::Good | Verdict::Starting | Verdict::Undecided(_)) => {}
             // The engine refuses a start on a taken port at once, so trying again costs nothing.
             Some(Verdict::Bad(problem))
@@ -159,6 +177,8 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Ap
             Some(Verdict::Bad(problem)) if failed_by_itself(plan, applied, &key, problem) => {
                 delays.push(Delay::after(before, DelayKey::Service(&key), &hash, problem, now));
             }
+            // It was not tried, or something else is to blame. The old delay stays if it is still
+            // for the same version.
             Some(Verdict::Bad(_)) | None => {
                 delays.extend(before.filter(|delay| delay.has_target(&hash)).cloned());
             }
@@ -179,6 +199,7 @@ fn awaited(clients: &Clients<'_>, image: &str, problem: &Problem) -> Option<Awai
     (!clients.registry_lists(image)).then_some(Awaited::Registry)
 }
 
+/// Returns true if the sign that `awaited` has chosen for a failed pull has appeared.
 fn has_come(clients: &Clients<'_>, image: &str, awaited: Awaited) -> bool {
     match awaited {
         Awaited::Registry => clients.registry_lists(image),
@@ -186,20 +207,22 @@ fn has_come(clients: &Clients<'_>, image: &str, awaited: Awaited) -> bool {
     }
 }
 
+/// The free bytes on the disk that holds docker's images, if they can be read.
 fn free_under_docker(clients: &Clients<'_>) -> Option<u64> {
     free_bytes(&clients.info()?.image_folder()).ok()
 }
 
-/// Removes from `before` the images that their registry `now` refuses for another cause, and
-/// returns them with that cause.
+/// Removes from `before` the images whose recorded problem is out of date, and returns them with
+/// their new problem. That applies if the registry did not answer then (`Retry::OnAnswer`), and
+/// refuses the image for another cause now. `ask_registry` gives its present refusal.
 fn overtaken(
     before: &mut UnavailableImages,
-    now: impl Fn(&str) -> Option<Problem>,
+    ask_registry: impl Fn(&str) -> Option<Problem>,
 ) -> UnavailableImages {
     let mut changed = UnavailableImages::new();
     for (image, old) in before.iter() {
         if old.cause.retry() == Retry::OnAnswer
-            && let Some(new) = now(image)
+            && let Some(new) = ask_registry(image)
             && new.cause != old.cause
         {
             changed.insert(image.clone(), new);
@@ -215,23 +238,25 @@ fn failed_by_itself(plan: &Plan, applied: &Applied, key: &ServiceKey, problem: &
     let is_unready =
         |other: &ServiceKey| applied.verdicts.contains_key(other) && !applied.is_good(other);
     applied.action(key).is_some()
+        // `Trouble::Engine` is the broad class of failures at the engine, which includes a failing
+        // container. `Owner::Engine` means that the engine itself is at fault.
         && problem.trouble == Trouble::Engine
         && problem.cause.owner() != Owner::Engine
         && problem.cause != Cause::Vanished
         && !plan.target.dependencies_of(key).iter().any(is_unready)
 }
 
-/// Returns true if an action creates or starts containers for its own sake, not only to follow
-/// another.
+/// Returns true if an action creates or starts containers for its own sake. One that only follows a
+/// change of another compose service does not count, unless its container has lost a network.
 fn counts_as_try(action: &Action, observation: &Observation) -> bool {
     let follows =
         action.reason == Reason::Dependent && !observation.has_lost_a_network(&action.key());
     (action.makes() || action.starts_again()) && !follows
 }
 
-/// The version of an image to which its back-off applies: the key of its build, or else the digest
-/// that the registry has; empty if it is unknown. For a `cause` that another `platform:` can mend,
-/// the platforms count too.
+/// The version of an image to which its back-off applies: the key (a hash of the inputs) of its
+/// build, or else the digest that the registry has; empty if it is unknown. If the `cause` is a
+/// wrong platform, the `platform:` of its users counts too, so that correcting it ends the delay.
 fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
     let digest = plan.observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
     let build = build_of(image, &plan.observation).map(|build| build.key.clone());
@@ -244,11 +269,13 @@ fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
     version
 }
 
+/// What is known about the build of an image; `None` for an image that is pulled.
 fn build_of<'o>(image: &str, observation: &'o Observation) -> Option<&'o BuildFact> {
     observation.observed.images.get(image)?.build.as_ref()
 }
 
-/// Hash of the definition, files and image with which a compose service would run.
+/// Hash of the definition, files and image with which a compose service would run. Its back-off
+/// lasts only while this hash stays the same.
 fn target_hash(plan: &Plan, key: &ServiceKey) -> String {
     let Some(service) = plan.target.effective().service(key) else { return tried_hash(None, None) };
     let image = plan.observation.observed.image_of(key, &service.image);

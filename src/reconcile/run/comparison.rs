@@ -15,7 +15,8 @@ use crate::reconcile::record::goal;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::{Record, ServiceRecord};
 
-/// The target of a run beside the current release.
+/// The target of a run (the state that git declares) beside the current release, which the
+/// `record`, the service's state file, describes.
 pub struct Comparison<'a> {
     target: &'a Target,
     observation: &'a Observation,
@@ -28,17 +29,20 @@ impl<'a> Comparison<'a> {
         Comparison { target: &plan.target, observation: &plan.observation, record }
     }
 
-    /// Returns true if an action deploys a part of the target. That includes creating a missing
-    /// container differently from how it was.
+    /// Returns true if an action deploys a part of the target, and does not only heal. That
+    /// includes creating a missing container differently from how it was.
     pub fn is_change(&self, action: &Action) -> bool {
         let Target { stacks, desired, .. } = self.target;
+        // A compose service that is kept on its release, as after a failure, gets nothing new. The
+        // free function `is_change` is the planner's own test, and `makes` means that the action
+        // creates containers.
         self.target.follows_git(&action.key())
             && (is_change(action, desired, &stacks.memory(self.record))
                 || action.makes() && self.repeats_release(action) == Some(false))
     }
 
-    /// Compose services whose target changed in this run or in an interrupted earlier one. The
-    /// value is true if containers were created.
+    /// The compose services that get another version, in this run or in an interrupted earlier one.
+    /// The value is true if that change creates containers, and false for a removal, say.
     pub fn changed(&self, applied: &Applied) -> BTreeMap<ServiceKey, bool> {
         let mut changed = BTreeMap::new();
         for action in applied.tried.iter().chain(&applied.postponed) {
@@ -46,6 +50,7 @@ impl<'a> Comparison<'a> {
                 changed.insert(action.key(), action.makes());
             }
         }
+        // `unproven` lists the compose services whose containers are not verified yet.
         for key in &self.observation.unproven {
             if self.is_interrupted_change(key) {
                 changed.insert(key.clone(), true);
@@ -63,16 +68,20 @@ impl<'a> Comparison<'a> {
     }
 
     /// The version that a compose service was to get, in the form of a record entry, with the image
-    /// that it got or would have got.
+    /// that it got or would have got. `tried` is the action of this run on it, if any. Returns
+    /// `None` if git does not declare it, or if no run has tried to change it.
     pub fn goal(&self, key: &ServiceKey, tried: Option<&Action>) -> Option<ServiceRecord> {
         let Target { stacks, desired, .. } = self.target;
         let declared = desired.service(key)?;
         let planned = tried.and_then(|action| {
             goal(stacks, desired, &self.observation.record, action, &Unmoved::default())
         });
+        // Without an action of this run, use the *attempt*: the note that an earlier run has stored
+        // before it began the change.
         let attempt = self.record.attempt(key);
         let mut goal = planned.or_else(|| Some(attempt?.goal.clone()))?;
-        // A person may have started only the image of the target. Its failure is that of the target.
+        // A person may have started the target's image by hand, under another definition. Its
+        // failure is to count as that of the target, so describe it as git declares it.
         if attempt.is_some_and(|attempt| attempt.by_hand) {
             goal.image.clone_from(&declared.image);
             goal.definition_sha256.clone_from(&declared.definition);
@@ -91,16 +100,21 @@ impl<'a> Comparison<'a> {
     /// Returns true if an earlier run changed a compose service and was killed before its verdict.
     fn is_interrupted_change(&self, key: &ServiceKey) -> bool {
         let is_open = self.record.attempt(key).is_some_and(|attempt| !attempt.ended);
+        // It is no change if there is no release to differ from, or if the compose service is on
+        // its way back to the release.
         if !is_open || self.record.projects.is_empty() || self.target.restores(key) {
             return false;
         }
+        // The observation's copy of the record shows the attempt as if it were released. If that
+        // equals the release, the killed run was only healing.
         match (self.current(key), self.observation.record.service(key)) {
             (Some(before), Some(now)) => !now.runs_as(&before),
             _ => true,
         }
     }
 
-    /// The current release of a compose service, as the installed compose reads it.
+    /// The current release of a compose service. Its hash is adjusted if only the version of
+    /// compose has changed since, so that an upgrade of compose does not look like a change.
     fn current(&self, key: &ServiceKey) -> Option<ServiceRecord> {
         let recorded = self.record.service(key)?;
         let definition_sha256 = self.target.stacks.comparable_hash(key, recorded);

@@ -39,8 +39,11 @@ use crate::wait::Resumable;
 
 /// A run that has its first plan.
 pub struct Opening {
+    /// The actions, and the facts behind them.
     pub plan: Plan,
+    /// What becomes of the actions. So far it has only what the run takes over from earlier ones.
     pub applied: Applied,
+    /// The output for the user, as far as it is known.
     pub report: ServiceReport,
 }
 
@@ -51,16 +54,24 @@ pub fn open(
     record: &mut Record,
     predict_run: PredictRun,
 ) -> Resumable<Opening> {
+    // Decide whether a stack that has made way for a successor has to run again.
     succession::review(scope, record, predict_run)?;
+    // If `renew rollback` has ordered an earlier release, plan from that one. This is not stored
+    // yet.
     ordered::rehearse(scope, record)?;
+    // Set the record back if the last change has failed on probation. The result lists the failures
+    // that are not rolled back, with the reasons.
     let skipped_rollbacks = probation::review(scope, record)?;
-    // The steps below overwrite both in the record, so their earlier values are saved here.
+    // The steps below overwrite two things in the record, so their earlier values are saved here:
+    // the `x-renew` settings of the compose files, and the refused changes that await consent.
     let earlier_settings = record.settings.latest.clone();
     let earlier_request = record.pending.consent.request.clone();
 
     let mut opening = draft(scope, record)?;
     let Plan { target, observation, actions, .. } = &opening.plan;
     let service = Arc::clone(&target.service);
+    // If the commit accepts a change that the draft has refused, or no longer does, draft again.
+    // `with` switches to the settings of the target, which include those of its compose files.
     if consent::review(scope.with(&service), (target, observation), actions, record) {
         opening = draft(scope, record)?;
     }
@@ -76,6 +87,8 @@ pub fn open(
 /// Resolves, observes and plans, without asking the gate. An inner run (a rollback, or healing
 /// during a build) leaves secrets and changes by hand to the run that started it.
 fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
+    // The *target* is the state to reach. If it was made from cached secrets that are about to
+    // matter, discard the cache and make it again.
     let mut observed_target = ObservedTarget::take(scope, record)?;
     if !scope.is_inner()
         && observed_target.needs_fresh_secrets(record)
@@ -100,6 +113,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
     let scope = scope.with(&service);
     let mut applied = Applied::new(&observation, record);
     if !scope.is_inner() {
+        // Unverified changes whose containers exist already are judged by this run. Some were made
+        // by hand, and the others by an earlier run.
         let inherited = inherited::actions(&target, record, &observation).into_iter();
         (applied.by_hand, applied.resumed) =
             inherited.partition(|it| it.gist == Gist::StartedByHand);
@@ -110,7 +125,8 @@ fn draft(scope: RunScope<'_>, record: &mut Record) -> Resumable<Opening> {
 }
 
 /// Enters into the record which health checks pass and which fail, before any container is
-/// replaced. The observation has its own copy of the record, which gets the same.
+/// replaced. A check that was failing already need not count against the new version. The
+/// observation has its own copy of the record, which gets the same entries.
 fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> Result<(), Problem> {
     let Plan { observation, actions, .. } = plan;
     let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
@@ -129,6 +145,7 @@ struct ObservedTarget {
 }
 
 impl ObservedTarget {
+    /// Resolves the stacks of the commit, and then observes their containers and images.
     fn take(scope: RunScope<'_>, record: &mut Record) -> Resumable<ObservedTarget> {
         let mut target = Target::resolve(scope, record)?;
         let service = Arc::clone(&target.service);
@@ -149,14 +166,18 @@ impl ObservedTarget {
         if target.service.env_check_every.is_zero() {
             return false;
         }
+        // True if an action creates containers from git's version, and either the hash of the
+        // variables differs from the recorded one, or somebody else has recreated the present
+        // containers, whose values are therefore unknown.
         let gets_other_values = |action: &Action| {
             let key = action.key();
-            let had = observation.record.service(&key).map(|past| &past.env_sha256);
-            let is_rotated = had != target.desired.service(&key).map(|declared| &declared.env);
+            let old_hash = observation.record.service(&key).map(|past| &past.env_sha256);
+            let is_rotated = old_hash != target.desired.service(&key).map(|new| &new.env);
             action.makes()
                 && target.follows_git(&key)
                 && (is_rotated || action.gist == Gist::RecreatedOutside)
         };
+        // Observing enters changes of the approvals into its own copy of the record.
         observation.record.approvals != record.approvals
             || target.actions(observation).iter().any(gets_other_values)
     }

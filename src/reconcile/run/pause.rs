@@ -19,12 +19,14 @@ use crate::state::{Pause, pause};
 /// Fails if the pause cannot be read.
 pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceReport>, Problem> {
     let name = service.name.as_str();
-    let Some((owner, pause)) = pause_of(cx, service)? else { return Ok(None) };
+    let Some((paused_name, pause)) = pause_of(cx, service)? else { return Ok(None) };
     let description = describe(&pause);
     let mut report = ServiceReport::new(name);
     report.result = Some(Outcome::Paused);
-    // The compose services come from the record, so that neither compose nor the engine is asked.
+    // The report lists each compose service as paused. They come from the record (the service's
+    // state file), so that neither compose nor the engine is asked.
     let record = cx.state.record(name).unwrap_or_default();
+    // Register the secrets in the record, so that they are masked in the output.
     record.keep_secret();
     for (project, recorded) in record.projects {
         let actions = recorded.services.into_iter().map(|(compose_service, service)| Action {
@@ -42,7 +44,7 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
     }
     report.notes.push(format!(
         "{name} is paused {description}; {} ends it",
-        NextCommand::Resume.command(&owner)
+        NextCommand::Resume.command(&paused_name)
     ));
     Ok(Some(report))
 }
@@ -50,6 +52,8 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
 /// The pause that applies to a service, with the name under which it was made. A service whose
 /// folder was renamed obeys the pause of its old name, because it would replace those containers.
 fn pause_of(cx: &Context<'_>, service: &Service) -> Result<Option<(String, Pause)>, Problem> {
+    // `discovered` is set for a service that is named after its folder in git, and `moved` gives
+    // the earlier folder. The old name counts while its service is still being taken down.
     let moved = service.discovered.iter().flat_map(|stack| &stack.moved);
     let former = moved.map(|from| name_of(&from.folder));
     let former = former.filter(|name| cx.config.service(name).is_some_and(Service::is_leaving));

@@ -59,22 +59,24 @@ pub struct Plan {
     pub turns: Vec<Turn>,
     /// If this service leaves git: the new compose services of other services that take its place.
     pub(crate) successors: Vec<Successor>,
-    /// The files of the compose services that followed git when the plan was admitted.
+    /// The files of the working tree that are to be updated: those of the compose services that
+    /// were getting git's version when the plan passed its checks.
     pub moving: Moving,
     /// Whether the compose files of a stack with a waiting change stay back or follow git.
     pub stack_files: KeptFiles,
-    /// The references that the run has tried to pull.
+    /// The image references that the run has tried to pull.
     pub pulled: BTreeSet<String>,
     /// What is known about the snapshot that the change may need.
     pub snapshot: SnapshotProspect,
 }
 
-/// The facts about a snapshot that a run finds once.
+/// What a run knows about its snapshot, the copy of users' data that is taken before a change. The
+/// *release* is the version that was last deployed and verified.
 pub struct SnapshotProspect {
     /// True if this run takes a snapshot before it changes an image.
     pub is_wanted: bool,
-    /// The writers and clients of data on which an earlier run has begun a change. They keep the
-    /// snapshot that was taken before that change.
+    /// The compose services that need no new snapshot, because an earlier run took one of their
+    /// data and then began a change that is still unfinished. A new copy might hold migrated data.
     pub copied: Keys,
     /// True if the service has no release yet. Its start does not wait for a snapshot.
     pub is_first_start: bool,
@@ -90,12 +92,16 @@ pub struct SnapshotProspect {
 }
 
 impl SnapshotProspect {
+    /// Finds out from the record (the service's state file) what earlier runs have begun.
     fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
+        // The compose services with containers of an unfinished change. An *attempt* is the note
+        // that a run stores before it changes a container.
         let is_open = |key| record.attempt(&key).is_some_and(|attempt| !attempt.ended);
         let open: Keys = new_containers(record, observation)
             .map(|it| it.key())
             .filter(|key| is_open(key.clone()))
             .collect();
+        // A snapshot of the current release stays in use if one of its writers is among those.
         let mut copied = Keys::new();
         for copy in
             record.data.copies.iter().filter(|it| it.is_snapshot() && it.release == record.release)
@@ -110,8 +116,10 @@ impl SnapshotProspect {
                 copied.extend(users);
             }
         }
+        // An inner run (a rollback, or healing during a build) takes no snapshot.
         let is_wanted = scope.service.takes_snapshots() && !scope.is_inner();
-        // A killed run may have created the container already, which the observed record then shows.
+        // Of the unverified compose services, keep those whose image differs from the release. The
+        // observation's copy of the record shows what a killed run has created.
         let mut begun = observation.unproven.clone();
         begun.retain(|key| {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
@@ -134,7 +142,9 @@ impl Plan {
     /// Plans the way from an observation to a target. [`Plan::ask_gate`] completes it.
     pub fn draft(scope: RunScope<'_>, target: Target, seen: Observation, record: &Record) -> Self {
         let (mut vetoes, turns, moving): (Vetoes, _, _) = Default::default();
-        // The run that started a rollback has reported this already.
+        // If the commit does not resolve, or the clock cannot tell whether an update window is
+        // open, the target allows for that already. The veto (`LeftOut`) only supplies the error.
+        // In a rollback, the run that started it has reported that error.
         let unresolved = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
         vetoes.add(Source::Resolve, Extent::LeftOut, unresolved.filter(|_| !scope.is_rollback()));
         let gate = GateMemory::new(record.local_url_answered.clone());
@@ -155,7 +165,8 @@ impl Plan {
         }
     }
 
-    /// Refuses the actions of a draft that would put the quorum at risk, and those that belong with them.
+    /// Refuses the actions of a draft that would put the quorum at risk, and those that belong with
+    /// them.
     pub fn ask_gate(&mut self, scope: RunScope<'_>) -> Result<(), Problem> {
         let wanted = std::mem::take(&mut self.actions);
         self.through_gate(scope, wanted).map(|actions| self.actions = actions)
@@ -166,14 +177,16 @@ impl Plan {
         if self.gate(scope).forget_outdated_consent() { self.revise(scope, tried) } else { Ok(()) }
     }
 
-    /// Decides the actions again. Those that were `tried`, or whose pull has failed, stay as they are.
+    /// Decides the actions again. Those that were `tried`, or whose pull has failed, stay as they
+    /// are.
     pub fn revise(&mut self, scope: RunScope<'_>, tried: &[Action]) -> Result<(), Problem> {
         self.actions = replanned(&self.actions, self.decide(scope)?, &self.vetoes.images(), tried);
         Ok(())
     }
 
-    /// Lets parts of the target wait, and plans again with the release in their place. The
-    /// actions that were `tried` stay. Returns the actions from before.
+    /// Defers the changes of the `waiters` for the reason `why`, and plans again. They are then
+    /// planned from the current release instead of git, so that they are still healed. The actions
+    /// that were `tried` stay. Returns the actions of the previous plan.
     pub fn wait(
         &mut self,
         scope: RunScope<'_>,
@@ -190,14 +203,16 @@ impl Plan {
         Ok(std::mem::replace(&mut self.actions, actions))
     }
 
-    /// Says which versions are in effect if these actions are `remaining`, and these compose services are
-    /// `outdated`.
+    /// Decides for each compose service whether it is on git's version or on that of its release.
+    /// `remaining` are the actions that the run leaves undone. `outdated` are the compose services
+    /// of which git or a registry has another version than the release.
     pub fn effective_versions(&self, remaining: &[Action], outdated: &Keys) -> Decision {
         let waits = &self.target.in_effect;
         decide(&Facts { waits, observed: &self.observation.observed, remaining, outdated })
     }
 
-    /// Plans from the start, because the record has changed. The gate and the pulls keep their answers.
+    /// Plans from the start, because the record has changed. The answers of the gate and the
+    /// results of the pulls are kept.
     pub fn begin_anew(&mut self, scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
         self.target = Target::resolve(scope, record)?;
         self.vetoes.forget_plan();
@@ -209,6 +224,7 @@ impl Plan {
     /// The compose services that the run may stop, with what is known of them.
     pub fn members<'a>(&'a self, scope: RunScope<'a>) -> Result<Members<'a>, Problem> {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
+        // Those that are declared or are to be removed. A container that is neither is left alone.
         let own = self
             .actions
             .iter()
@@ -217,11 +233,13 @@ impl Plan {
         Ok(Members { engine, keys, stacks, desired, observation: &self.observation })
     }
 
-    /// The running containers that renew may stop among `keys` and those that share their
-    /// namespaces. Clients come before the owners of their data.
+    /// The containers to stop for a snapshot or a restore, in order: the running ones of `keys`,
+    /// and of those that share their namespaces. Clients come before the owners of their data, so
+    /// `web` stops before `db`.
     pub fn to_stop(&self, scope: RunScope<'_>, ties: &DataTies, keys: &Keys) -> Vec<Container> {
         let mut found = Vec::new();
         for key in ties.in_order(&ties.with_sidecars(keys)).iter().rev().flatten() {
+            // In any other mode, renew does not touch the containers of this compose service.
             if scope.service.for_compose_service(&key.service).mode == Mode::Apply {
                 let own = self.observation.containers_of(key);
                 found.extend(
@@ -243,6 +261,8 @@ impl Plan {
         self.through_gate(scope, wanted(scope, &self.target, &self.observation))
     }
 
+    /// Refuses those of `all` the actions that the gate objects to, and then adjusts the others, so
+    /// that no change is made by halves.
     fn through_gate(
         &self,
         scope: RunScope<'_>,
@@ -251,20 +271,26 @@ impl Plan {
         let Plan { target, observation, .. } = self;
         if Check::Gate.applies_to(scope.kind) {
             self.gate(scope).check(&mut all, observation)?;
+            // If the old name of a renamed compose service has to stay, the new one must not start.
             for (old, new) in predecessors::renames(scope, &target.stacks, &observation.record) {
                 refuse_with(&mut all, &old, &new);
             }
+            // The same goes for a renamed project.
             stay_as_one(&mut all, &target.desired);
+            // An operator may have accepted a change of a network. If one of its running compose
+            // services has to stay, they all do. `fallback` is `None` if no change is deferred.
             if target.fallback.is_none() && !observation.record.memory().accepted.is_empty() {
                 let memory = target.stacks.memory(&observation.record);
                 all = keep_whole(all, &target.desired, &memory, &observation.observed);
             }
         }
+        // Bring the actions of compose services that change together in line with each other.
         Ok(settle(all, target.effective(), &observation.observed))
     }
 
     /// Replaces the observation by a new one. The actions stay.
     pub fn observe_again(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        // The moved tags that could not be pulled. Their users go on with the image that they have.
         let unpulled = self.vetoes.images_of(Source::Update);
         self.observation = self.target.observe(scope, record, &unpulled)?;
         Ok(())
@@ -278,6 +304,8 @@ impl Plan {
 
     /// Returns true if an action replaces or removes the containers of a failed change.
     pub fn undoes(&self, action: &Action) -> bool {
+        // The compose service is kept on its release because of a failure, and the action is more
+        // than a repair of containers that have that version already.
         self.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
             && matches!(action.step, Step::Recreate | Step::Remove)
             && !action.reason.is_repair()
@@ -288,8 +316,8 @@ impl Plan {
         self.vetoes.image(action.image.declared.as_ref().filter(|_| action.pull)?)
     }
 
-    /// The references of the images that renew has to build before an action: its own, and those that
-    /// its new containers mount.
+    /// The references of the images that renew has to build before an action: its own, and those
+    /// that its new containers mount.
     pub fn builds_for<'p>(&'p self, scope: RunScope<'_>, action: &'p Action) -> Vec<&'p String> {
         let mut due = Vec::from_iter(action.image.declared.as_ref().filter(|_| action.builds()));
         let (stacks, key) = (&self.target.stacks, action.key());
@@ -297,6 +325,7 @@ impl Plan {
             && self.target.follows_git(&key)
             && let Some((stack, service)) = declared(&stacks.list, &key)
         {
+            // A mounted image counts if its build is due, and if it is renew that builds it.
             for mounted in stack.model().mounted_images(service).values() {
                 if let Some((reference, image)) =
                     self.observation.observed.images.get_key_value(mounted)
@@ -315,14 +344,15 @@ impl Plan {
         actions.iter().filter(|it| self.vetoes.about(it).is_some()).map(Action::key).collect()
     }
 
-    /// Finds the `actions` whose containers would get ciphertext, or a blank value that they did
-    /// not have before.
+    /// Finds the `actions` whose containers would get a secret that is still encrypted, or a blank
+    /// value that they did not have before.
     pub fn bad_values(&self, scope: RunScope<'_>, actions: &[Action]) -> Result<Blocked, Problem> {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
         values::blocked(scope.cx.clients, stacks, desired, &self.observation, actions)
     }
 
-    /// Notes the state of the service right before `actions` change it.
+    /// Notes the state of the service right before `actions` change it. Verification compares the
+    /// new containers with that.
     pub fn initial_state(
         &self,
         scope: RunScope<'_>,
@@ -332,8 +362,9 @@ impl Plan {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = target.stacks.dependencies();
         let mut checks = record.pending.baseline.checks.clone();
-        // A health check that was failing before stays waived only if nothing needs it to pass, or
-        // if the compose service goes back: a rollback only has to bring back what there was.
+        // A health check that was failing before is waived, so the new container need not pass it.
+        // That holds only if nothing relies on the check, or if the compose service is rolled back:
+        // a rollback only has to bring back what there was.
         checks.failing.retain(|check| {
             target.restores(&check.key)
                 || needed_by(scope.service, &target.stacks, &check.key).is_none()
@@ -341,6 +372,7 @@ impl Plan {
         let soak = scope.service.verify.soak;
         let mut initial_state =
             InitialState::observe(clients, observation, actions, dependencies, checks, soak)?;
+        // The ports on which the new containers have to listen.
         initial_state.ports = Ports { scope, target, observation }.owed(record, actions)?;
         Ok(initial_state)
     }
@@ -354,6 +386,9 @@ impl Plan {
 /// The planner's actions, as far as they are the business of this kind of run.
 fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Vec<Action> {
     let (mut actions, record) = (target.actions(observation), &observation.record);
+    // While a restore of data has containers removed, label the actions that bring containers back,
+    // so that they do not look like the healing of a crash. `data.stopped` and `data.removed` list
+    // what renew itself has taken down.
     for action in actions.iter_mut().filter(|_| !record.data.removed.is_empty()) {
         let (key, is_missing) = (action.key(), action.makes() && action.reason == Reason::Missing);
         if action.starts_again() && record.data.stopped.contains(&key) {
@@ -363,12 +398,13 @@ fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Ve
         }
     }
     if scope.is_rollback() {
-        // A rollback does not wait for the images of other compose services.
+        // A rollback does not wait for pulls, except for the compose services that go back.
         for action in actions.iter_mut().filter(|it| it.pull && !target.restores(&it.key())) {
             (action.step, action.pull) = (Step::Nothing, false);
         }
     } else if scope.is_beside_build() {
-        // A compose service that never ran is part of the change, and may need the image.
+        // This run only heals while the outer one builds. It leaves out what needs a build, and any
+        // compose service that never ran: that is part of the change, and may need the image.
         actions.retain(|it| !it.builds() && record.service(&it.key()).is_some());
     }
     actions

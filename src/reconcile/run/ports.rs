@@ -21,7 +21,7 @@ use crate::state::{Listened, Record, ServiceRecord, releases};
 use crate::sys::container::{self, Namespace};
 use crate::sys::net::ports::InnerPorts;
 
-/// The facts about the ports of a service.
+/// What the ports of a service are judged from: the state to reach, and the existing containers.
 pub struct Ports<'a> {
     pub scope: RunScope<'a>,
     pub target: &'a Target,
@@ -29,7 +29,8 @@ pub struct Ports<'a> {
 }
 
 impl Ports<'_> {
-    /// The ports that are owed after some `actions`, and by the changes that are not verified yet.
+    /// Finds the ports on which each compose service has to listen, if `actions` start or recreate
+    /// it, or if an earlier change of it is not verified yet (`unproven`).
     pub fn owed(
         &self,
         record: &Record,
@@ -40,10 +41,14 @@ impl Ports<'_> {
         for key in starts.map(Action::key).chain(self.observation.unproven.iter().cloned()) {
             let Some(routes) = self.routes(&key) else { continue };
             let release = record.service(&key);
+            // The ports of the old version. If neither its container nor the release shows them,
+            // use those that an earlier run has noted when it began the change (its *attempt*).
             let before = self.listened(&key, release)?.or_else(|| {
                 let own = record.attempt(&key)?.ports.clone();
                 (!own.is_empty()).then(|| Listened { own, ..Listened::default() })
             });
+            // Only new containers can have another version, and not if they are those of a rollback
+            // (`restores`).
             let is_made = self.observation.unproven.contains(&key)
                 || actions.iter().any(|action| action.belongs_to(&key) && action.makes());
             let version = match release.filter(|_| is_made && !self.target.restores(&key)) {
@@ -55,9 +60,10 @@ impl Ports<'_> {
         Ok(all)
     }
 
-    /// Enters the ports on which the containers listen into a `new` record. A program may open some
-    /// long after its start, so each run during the probation polls again until all named ports are
-    /// known. Returns notes on `owed` ports that were not checked or were given up.
+    /// Enters the ports on which the containers listen into the `new` record. A program may open
+    /// some long after its start. So each run during the probation (the minutes after a change)
+    /// looks again, until all ports that the compose file names have been seen. Returns notes on
+    /// `owed` ports that could not be checked, or that the new version has given up.
     pub fn remember(
         &self,
         new: &mut Record,
@@ -73,11 +79,15 @@ impl Ports<'_> {
             };
             let Some(release) = new.service_mut(&key) else { continue };
             let known = release.listened.as_ref().map(Listened::all);
+            // Recorded ports are final once the probation is over, or once they include all named
+            // ports.
             let may_grow = |ports: &InnerPorts| ports.is_empty() || !routes.named.is_subset(ports);
             if known.as_ref().is_some_and(|ports| !is_recent || !may_grow(ports)) {
                 continue;
             }
             let seen = self.listened(&key, Some(release))?;
+            // A new sight replaces the recorded one only if it adds a named port, or the first
+            // port.
             let gains = |now: &Listened, old: &InnerPorts| {
                 let mut added = &now.all() - old;
                 added.retain(|port| routes.named.contains(port) || old.is_empty());
@@ -88,6 +98,7 @@ impl Ports<'_> {
                 (Some(old), Some(now)) if gains(now, old) => release.listened = seen,
                 (Some(_), _) => {}
             }
+            // The notes are only for a version that has become the release, and runs.
             if let Some(owed) = owed.get(&key).filter(|_| self.runs(&key, release)) {
                 notes.extend(unchecked(&key.service, owed, release.listened.as_ref()));
             }
@@ -98,6 +109,7 @@ impl Ports<'_> {
     /// The routes of the version that is to run; `None` if its ports are not checked.
     fn routes(&self, key: &ServiceKey) -> Option<Routes> {
         let wanted = self.target.effective().service(key)?;
+        // A one-shot, such as a migration, that has completed listens on nothing.
         if !self.scope.service.verify.ports
             || wanted.lifetime == Lifetime::OneShot && self.observation.is_completed(key)
         {
@@ -113,9 +125,8 @@ impl Ports<'_> {
             && self.observation.ids_of(key).is_subset(&release.containers)
     }
 
-    /// The ports on which a release listens. Its running container knows better than the record,
-    /// unless that container has stopped serving. If the record has no ports, any container will
-    /// do, except one that is not verified yet or is being rolled back.
+    /// The ports on which a release listens. They are read from its running container if possible,
+    /// and else taken from the record.
     fn listened(
         &self,
         key: &ServiceKey,
@@ -123,11 +134,15 @@ impl Ports<'_> {
     ) -> Result<Option<Listened>, Problem> {
         let clients = self.scope.cx.clients;
         let recorded = release.and_then(|release| release.listened.clone());
+        // A container shows the ports of the release if it belongs to the release. If the record
+        // has no ports, any container will do, except one that is not verified yet or is being
+        // rolled back.
         let is_witness = release.is_some_and(|release| self.runs(key, release))
             || recorded.is_none()
                 && !self.observation.unproven.contains(key)
                 && !self.target.restores(key);
-        // Without the host's processes, every settled run would inspect the container in vain.
+        // If renew runs in a container without the host's PID namespace, it cannot see sockets.
+        // Every run would then inspect the container in vain.
         let can_see = !container::lacks(Namespace::Pid);
         let mut containers = self.observation.containers_of(key).filter(|_| is_witness && can_see);
         let Some(container) = containers.find(|it| it.state == State::Running) else {
@@ -139,13 +154,18 @@ impl Ports<'_> {
         let Some(sight) = listeners::poll(clients, &container)? else { return Ok(recorded) };
         let mut now = sight.listened;
         let routed = self.routes(key).unwrap_or_default().ports(&container.exposed_ports);
+        // The container listens on none of the ports that get traffic, so it has stopped serving.
+        // Keep the recorded ones, or the next version would not have to open them either. (`own`
+        // leaves out the ports that may be those of another container in the same network
+        // namespace.)
         if now.own.is_disjoint(&routed) {
             now.own.extend(&recorded.unwrap_or_default().own & &routed);
         }
         Ok(Some(now))
     }
 
-    /// Compares the version that is to run with the `release`, which has `listened` on some ports.
+    /// Says whether the version that is to run is the `release` itself, an earlier release, or a
+    /// new one. That decides which of the ports on which the release has `listened` may be missing.
     fn version(
         &self,
         key: &ServiceKey,
@@ -163,11 +183,14 @@ impl Ports<'_> {
         if is_wanted(&release) {
             return Ok(Version::Same);
         }
+        // After a `git revert`, say, the version is that of an archived release. It need not open
+        // ports that it did not have then.
         let kept = releases::load(&self.scope.cx.state, self.scope.name());
         let earlier = kept.iter().filter_map(|release| release.service(key)).rfind(is_wanted);
         if let Some(had) = earlier.and_then(|past| past.listened.as_ref()) {
             return Ok(Version::Earlier(had.all()));
         }
+        // A new version may give up the ports that its image no longer lists under `EXPOSE`.
         let mut retired = listened.map(Listened::all).unwrap_or_default();
         let inspect = |id: &str| self.scope.cx.clients.known_image(id);
         let images = inspect(&release.image_id)?.zip(inspect(&image_id)?);
@@ -180,16 +203,20 @@ impl Ports<'_> {
     }
 }
 
-/// Says why a good version has not shown all the ports that it `owed`, given those that it has `now`.
+/// Returns a note if a version has passed without showing all ports of the old one: either renew
+/// cannot see its ports, or it was allowed to give up one that the compose file still names. `now`
+/// are the ports that it has.
 fn unchecked(name: &str, owed: &OwedPorts, now: Option<&Listened>) -> Option<String> {
     let Some(now) = now else {
         return Some(format!("verify.ports cannot see {name}, so its ports were not checked"));
     };
+    // The old ports that this version was not required to open.
     let spared = match &owed.version {
         Version::Same => return None,
         Version::Earlier(had) => &owed.before.as_ref()?.own - had,
         Version::New { retired } => retired.clone(),
     };
+    // The first of them that the compose file names, and on which nothing listens.
     let (number, _) = *(&(&spared & &owed.routes.named) - &now.all()).first()?;
     Some(format!(
         "this version of {name} has given up port {number}, which its compose file still names"

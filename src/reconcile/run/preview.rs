@@ -33,6 +33,7 @@ use crate::wait::Halt;
 
 /// Returns the report of what a run would do, and the images that it would pull.
 pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {
+    // Register the configured secrets, so that they are masked in the report.
     let _secrets = secrets::SecretScope::open();
     secrets::know(of_service(scope.service));
     let report = match try_preview(scope) {
@@ -40,10 +41,12 @@ pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {
         Err(problem) => ServiceReport::stopped(scope.name(), problem),
     };
     let pulled = images_to_pull(&report.actions).into_iter().cloned().collect();
+    // A dry run has no result, such as "changed" or "failed".
     (ServiceReport { result: None, ..report }.without_secrets(), pulled)
 }
 
-/// Predicts the run of a service for a partner in a handover.
+/// Predicts what the run of `service` will do, for another service that needs to know, as when it
+/// is to take over a port. If the dry run fails, the prediction has no actions.
 pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     match try_preview(RunScope::preview(cx, service)) {
         Ok((report, made)) => PredictedRun { actions: report.actions, made },
@@ -54,14 +57,13 @@ pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     }
 }
 
-/// Returns the target and the record as a run has them after its resolve step.
-///
-/// # Errors
-/// Fails if the engine does not answer, a stack does not resolve, or the record is unusable.
+/// Returns the target (the state to reach) and the record (the service's state file) as a run has
+/// them after it has resolved its compose files. Nothing is planned.
 pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
     let mut record = scope.load_record()?;
     let recorded = settings::recorded(scope, &record);
     let scope = scope.with(&recorded);
+    // A recent change that has failed since sets the record back to the earlier release.
     probation::review(scope, &mut record)?;
     Ok((Target::resolve(scope, &mut record)?, record))
 }
@@ -75,15 +77,20 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     let mut record = scope.load_record()?;
     let recorded = settings::recorded(scope, &record);
     let scope = scope.with(&recorded);
+    // Make the first plan under the settings of the last run. From then on use those of the target,
+    // which include the `x-renew` settings of its compose files.
     let opened = opening::open(scope, &mut record, predict_run);
     let Opening { mut plan, mut applied, mut report } = opened.map_err(problem_of)?;
     let service = Arc::clone(&plan.target.service);
     let scope = scope.with(&service);
     let notes = &mut report.notes;
+    // Block the builds and pulls that are known to fail, and plan as if the others were done.
     notes.extend(builds::foresee(scope, &mut plan));
     pull::foresee(scope, &mut plan, &record)?;
+    // Run the same checks as a sync.
     let course =
         Admission::default().advance(scope, &mut plan, (&record, &mut applied), notes, predict_run);
+    // If the run would go on, name the data that it would first restore from a snapshot.
     match course.map_err(problem_of)? {
         Course::NoWayBack | Course::PullAgain(_) => {}
         Course::Ahead | Course::Restore(_) => {
@@ -94,19 +101,26 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     for action in &applied.by_hand {
         notes.push(format!("{} was {}; a sync verifies it", action.compose_service, action.detail));
     }
+    // A refused change can be accepted by a commit that lists its ID. That ID is tied to the
+    // present release, so it expires if this plan deploys another change.
     if let Some(request) = &record.pending.consent.request {
         let may_expire = request.file.is_some() && plan.actions.iter().any(|it| it.follows());
         let caveat =
             if may_expire { "; once the other changes have run, the ID is another" } else { "" };
         notes.push(request.advice_below(scope.name(), &plan.actions) + caveat);
     }
+    // Whether this host would get its turn among the hosts that share a lease.
     report.lease = applied.slot;
 
+    // Mark the actions that cannot be taken, given the files that could not be updated.
     let blocked = blocked::to_report(&plan, &blocked::expected_unmoved(scope, &plan)?, &[]);
     blocked::mark(&mut plan.actions, &blocked);
-    // What only waits for another change has no remedy of its own.
+    // A compose service that only waits for another change (`NotReached`) has no remedy of its own,
+    // so it is not listed as an obstacle.
     report.obstacles = blocked.into_values().filter(|it| it.cause != Cause::NotReached).collect();
     report.error = plan.vetoes.error().cloned();
+    // `for_partner` is true if this dry run only predicts for another service, and no user sees its
+    // report. Otherwise, tell the previews of later services which containers would be replaced.
     let for_partner = cx.previews_partner.get();
     if !for_partner {
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
@@ -117,6 +131,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
     if !for_partner {
+        // Point out the images that a person has to build, and the updates that are skipped.
         summary::mark_unbuilt(&plan, &mut report);
         skipped_updates::mark(scope, &plan, &mut report);
     }
@@ -155,7 +170,9 @@ fn add_course(
     Ok(())
 }
 
-/// Adds notes on exposing mounts, inactive profiles, shared paths and local work.
+/// Adds warnings and notes about the setup: mounts that expose the repository to a container,
+/// containers whose profile is off, paths shared with other services, and edits in the working tree
+/// that the remote does not have.
 fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
@@ -172,9 +189,11 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
+    // Point out a `deploy.update_config.order`, which only a swarm obeys.
     notes.extend(overlap::ignored_orders(plan));
 
     notes.extend(worktree.shared_paths(scope.name(), stacks.paths()));
+    // The notes on edits depend on which files the run would update. A veto may allow none.
     let moving = if plan.vetoes.files_may_move() { &plan.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
 }

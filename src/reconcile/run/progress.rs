@@ -50,7 +50,7 @@ pub enum Stage {
     /// Starts the containers that are down, so that a slow pull does not delay them, and then waits
     /// for the images.
     Pull(VecDeque<Applying>, Box<Pulling>),
-    /// Waits for the locks that the change needs.
+    /// Checks the plan before any container stops, and waits for the locks that the change needs.
     Admit(Admission),
     /// Waits for the snapshot.
     Snapshot(Box<Snapshotting>),
@@ -61,9 +61,10 @@ pub enum Stage {
     Verify(Verifying),
     /// Waits for the run that rolls a failure back, or goes forward again.
     RollBack(Reversal, Box<Option<Progress>>),
-    /// The verdicts are in. Waits for the containers that a snapshot has kept down.
+    /// Verification is over. Starts the containers that a snapshot has kept down, and then stores
+    /// the result in the record, the service's state file.
     Record(VecDeque<Applying>),
-    /// The run has this result.
+    /// The run has this result, and only has to tidy up and complete its report.
     CleanUp(Result<Outcome, Problem>),
     /// The report is complete, or this problem replaces it.
     Done(Result<(), Problem>),
@@ -77,12 +78,19 @@ impl Progress {
         tracker.is_rollback = scope.is_rollback();
         let Plan { target, actions, observation, .. } = &self.plan;
         match self.stage {
+            // Show the checks only if the run has shown work already, so that a run with nothing to
+            // do publishes nothing. An inner run (a rollback, or healing during a build) shows
+            // none.
             Stage::Admit(_) if tracker.has_steps() && !scope.is_inner() => {
                 tracker.show(Doing::new(Phase::Checking, "the change"), clients.clock);
             }
+            // Before a step that may take long, publish which compose services get another version,
+            // as opposed to being healed.
             Stage::AwaitHooks(_) | Stage::Build(..) | Stage::Snapshot(_) if !scope.is_inner() => {
                 let memory = LazyCell::new(|| record.memory());
                 let comparison = Comparison::new(&self.plan, record);
+                // Before the first release, every action is a change. Later it is one if the
+                // planner, or a comparison with the release, says so.
                 let changes = |action: &&Action| {
                     action.step != Step::Nothing
                         && (!record.is_release()
@@ -91,7 +99,9 @@ impl Progress {
                 };
                 tracker.changing = actions.iter().filter(changes).map(Action::key).collect();
                 let is_open = |key: &_| record.attempt(key).is_some_and(|attempt| !attempt.ended);
-                // The start that finishes the change of a killed run looks like healing.
+                // The start that finishes the change of a killed run looks like healing. So add
+                // each compose service that is acted on or unverified, and whose *attempt* (the
+                // note stored before a change) is still open.
                 let busy = actions.iter().filter(|it| it.step != Step::Nothing).map(Action::key);
                 let attended = busy.chain(observation.unproven.iter().cloned());
                 tracker.changing.extend(attended.filter(is_open));
@@ -102,20 +112,25 @@ impl Progress {
 
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
+        // Containers that were stopped for a snapshot or a restore must not stay down.
         if self.applied.stopped_for_data.is_some() || !record.data.held.is_empty() {
             restarts::after_error(scope, &self.plan, record);
         }
+        // Before the checks there is nothing to clean up, and a failed clean-up is not repeated.
         self.stage = match self.stage {
             Stage::AwaitHooks(_)
             | Stage::Build(..)
             | Stage::Pull(..)
             | Stage::CleanUp(_)
             | Stage::Done(_) => Stage::Done(Err(problem)),
+            // Containers may have changed, so the run ends with a full report. If the engine went
+            // away meanwhile, the record notes that this is not the fault of the change.
             Stage::Apply(_) | Stage::Verify(_) => {
                 let failed = soak::rule_out_outage(scope, record, &mut self.applied, Err(problem));
                 self.report.error = failed.err();
                 Stage::CleanUp(Ok(Outcome::Failed))
             }
+            // The clean-up still runs, and gets the problem in place of a result.
             Stage::Admit(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record(_) => {
                 Stage::CleanUp(Err(problem))
             }
@@ -124,7 +139,8 @@ impl Progress {
 }
 
 impl Stage {
-    /// The first stage of a run that has a plan.
+    /// The first stage of a run that has a plan: a wait for hooks that are running, or else the
+    /// builds.
     pub fn first(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         match HookWait::begin(scope, plan)? {
             Some(wait) => Ok(Stage::AwaitHooks(wait)),
@@ -148,9 +164,9 @@ impl Stage {
         })
     }
 
-    /// Chooses the stage after the checks. The run goes ahead or pulls again; after a restore of
-    /// data, or a `renew rollback` that is called off, it plans anew. A new plan has its own pulls
-    /// and checks.
+    /// Chooses the stage after the checks, which have set the `course`. The run goes ahead or pulls
+    /// again. After a restore of data, or a rollback that is called off, it plans anew. A new plan
+    /// has its own pulls and checks.
     pub fn go_back_or_ahead(
         course: Course,
         scope: RunScope<'_>,
@@ -158,23 +174,27 @@ impl Stage {
         record: &mut LockedRecord<'_>,
         (applied, report): (&mut Applied, &mut ServiceReport),
     ) -> Result<Stage, Problem> {
+        // In a rollback, point out the data that only the abandoned version has mounted.
         if matches!(course, Course::Ahead | Course::Restore(_)) {
             restore::note_new_data(scope, plan, record, &mut report.notes);
         }
         match course {
             Course::Ahead => {
+                // If a `renew rollback` without data is pending, store that it has begun.
                 restore::without_data(scope, plan, record, &mut report.notes)?;
                 return Ok(Stage::Snapshot(Box::default()));
             }
             Course::PullAgain(pulling) => return Ok(Stage::Pull(VecDeque::new(), pulling)),
             Course::Restore(it) => restore::with_data(*it, scope, plan, record, (applied, report))?,
+            // The old release or its data cannot be brought back now.
             Course::NoWayBack => restore::call_off(record),
         }
         plan.begin_anew(scope, record)?;
         Stage::pull(scope, plan, record)
     }
 
-    /// Applies `todo`, or rolls it back if earlier attempts at it were cut off too often.
+    /// Chooses the stage that applies the actions of `todo`. If earlier runs were interrupted in
+    /// the same change too often, it chooses a rollback instead.
     pub fn apply_or_give_up(
         scope: RunScope<'_>,
         plan: &Plan,
@@ -185,6 +205,7 @@ impl Stage {
         if let Some(failure) = failure::cut_off_too_often(scope, record, &todo.actions) {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
+        // Begin to watch the engine, so that an outage does not count against the change.
         applied.outage_watch = change::prepare(scope, plan, &todo, applied)?;
         Ok(Stage::Apply(restarts::phases(todo, record, applied)))
     }
@@ -202,7 +223,10 @@ impl Stage {
         applied: &mut Applied,
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
+        // Save the output of the failed containers before a rollback removes them.
         evidence::collect_from_failed(scope, &plan.observation, applied);
+        // Sort the changes that are not good: to be rolled back (`failure`), left in place
+        // (`skipped_rollbacks`), or judged by the next run (`open`).
         let Consequences { failure, skipped_rollbacks, open, data_stays } =
             failure::find(scope, plan, record, applied)?;
         applied.skipped_rollbacks.extend(skipped_rollbacks);
@@ -210,6 +234,9 @@ impl Stage {
         if let Some(failure) = failure {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
+        // This run has brought back an old version or old data, and that has failed. Either undo
+        // the `renew rollback` that asked for it, or restore a snapshot that was kept as a last
+        // resort. Both only change the record, and an inner run carries that out.
         if let Some(problem) = failure::of_old_version(plan, record, applied)
             && (ordered::undo(scope, plan, record, &problem)
                 || data_record::use_last_resort(record))
@@ -218,15 +245,21 @@ impl Stage {
             record.store()?;
             return Ok(Stage::RollBack(Reversal::Again, Box::default()));
         }
+        // If an old version fails after an automatic rollback, the new one may be the better choice
+        // after all. `returning` lists the compose services that go forward to it again.
         let returning = forward::find(scope, plan, record, applied)?;
         if returning.is_empty() {
+            // The usual case: no inner run is needed, and the result is recorded.
             applied.postpone_unreached();
             return Ok(Stage::Record(restarts::owed(scope, plan, record, applied)?));
         }
+        // Lift their quarantine, so that the inner run deploys the new versions.
         forward::release(scope, record, &returning);
         Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))
     }
 
+    /// Puts the failed versions into quarantine in the record, and returns the stage whose inner
+    /// run therefore brings the old versions back.
     fn roll_back(
         scope: RunScope<'_>,
         plan: &Plan,

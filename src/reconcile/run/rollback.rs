@@ -51,8 +51,8 @@ use forward::Returning;
 /// The limit is for obstacles that appear only once the old container is gone.
 const PROMPT_RETRIES_MAX: u32 = 3;
 
-/// Returns the record with the failed versions and their companions in quarantine. The record is
-/// also stored, if that is possible.
+/// Returns a copy of the `current` record with the failed versions and their companions in
+/// quarantine. The copy is also stored, if that is possible.
 pub fn quarantine(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -65,6 +65,7 @@ pub fn quarantine(
     for key in culprits.keys().chain(companions) {
         let Some((culprit, problem)) = culprit_for(&plan.target, failure, key) else { continue };
         let tried = applied.action(key);
+        // The version to quarantine: the one that this compose service was to get.
         let target = Comparison::new(plan, current).goal(key, tried).unwrap_or_default();
         // If the new version may work in spite of the failure, `forward` may return to it when the
         // old version fails too.
@@ -74,12 +75,15 @@ pub fn quarantine(
             Some(Verdict::Bad(own)) if own.cause == Cause::Restarting => {
                 plan.observation.facts_of(key).any(|fact| !fact.mounts.is_empty())
             }
+            // It ran and only failed a check, which may itself be wrong or too impatient.
             Some(Verdict::Bad(own)) => {
                 matches!(own.cause, Cause::Unhealthy | Cause::LocalUrl | Cause::NotListening)
             }
+            // It has not failed itself. It may work if it had come up well.
             _ => applied.verified.contains(key),
         };
         let message = hide(&problem.message);
+        // `absent` says that the change was a removal, and `with` names the culprit of a companion.
         let mut entry = Quarantine {
             absent: plan.target.desired.service(key).is_none(),
             with: (culprit != key).then(|| culprit.clone()),
@@ -90,13 +94,15 @@ pub fn quarantine(
         // full disk, or the change of an earlier run was judged right after a restart of the
         // engine. Such a version is tried again after a back-off. If the preflight check can see
         // the obstacle, that check replaces the back-off for the first few tries.
-        let may_pass = culprit == key
+        let is_transient = culprit == key
             && (!problem.cause.speaks_against_target()
                 || tried.is_none() && engine_restarted(scope));
-        if may_pass || problem.cause == Cause::CannotStart {
+        // Count the tries, from which the back-off grows. `CannotStart` gets a back-off later, if
+        // the old version cannot start either and so the host is at fault.
+        if is_transient || problem.cause == Cause::CannotStart {
             entry.tries = earlier_tries(current, key, &entry.target) + 1;
         }
-        if may_pass {
+        if is_transient {
             entry.until = Some(now + CHANGE.after(entry.tries));
             entry.checked_locally = entry.tries <= PROMPT_RETRIES_MAX
                 && tried.is_some_and(|action| fails_preflight(scope, plan, action));
@@ -109,14 +115,15 @@ pub fn quarantine(
         {
             recorded.containers.clear();
         }
+        // The attempt, the record's note of an unfinished change, is replaced by the quarantine.
         if let Some(attempts) = record.attempts.get_mut(&key.project) {
             attempts.remove(&key.service);
         }
     }
     record.attempts.retain(|_, services| !services.is_empty());
     drop_stale_companions(plan, applied, failure, &mut record);
-    // A change may have moved a compose service here from another directory. Its old version has to
-    // know which of its mounts to use.
+    // The change may have moved a compose service to another directory, so that its relative mounts
+    // point elsewhere. Record which of them the old version uses at their old place.
     for key in culprits.keys().chain(companions).filter(|key| current.has_moved_over(key)) {
         record.keep_old_places(key);
     }
@@ -175,9 +182,14 @@ fn drop_stale_companions(plan: &Plan, applied: &Applied, failure: &Failure, reco
 fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
     let Failure { culprits, companions, with_data, data } = failure;
     let goes_back = |key: &ServiceKey| culprits.contains_key(key) || companions.contains(key);
+    // The change is over, so its snapshots are no longer restored unless that is noted below.
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    // If data has been moved since, point the mounts of the old versions to its new place.
     moves::follow(record, goes_back);
     let is_done = |key: &ServiceKey| record.service(key).is_some_and(|past| past.completed);
+    // `with_data` are the compose services that go back with their data, and `data` describes their
+    // snapshots. `silences` lists the containers that must not have talked to each other by the
+    // time of the restore, or it would discard their writes.
     if !with_data.is_empty() {
         record.data.due.clone_from(&data.copies);
         record.data.silences.clone_from(&data.silences);
@@ -185,6 +197,8 @@ fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record)
         && culprits.keys().all(|key| demands_rollback(scope, key))
         && data.users.iter().all(|key| goes_back(key) || is_done(key))
     {
+        // `stays` gives the reason against an automatic restore. Here there is none, or only that
+        // somebody may have written to the data.
         record.data.last_resort.clone_from(&data.copies);
     }
 }
@@ -215,6 +229,7 @@ impl Reversal {
         report.undecided.append(&mut inner.undecided);
         match self {
             Reversal::Back(failure) => {
+                // Say which changes were not rolled back, unless `undecided` explains them already.
                 applied.skipped_rollbacks.retain(|key, _| !report.undecided.contains_key(key));
                 for (key, why) in &applied.skipped_rollbacks {
                     report.notes.push(not_rolled_back(&report.name, record, key, why));
@@ -237,6 +252,7 @@ fn conclude(
 ) -> Outcome {
     report.error = failure.culprits.values().next().cloned();
     if let Some(error) = &mut report.error {
+        // Whatever its cause, a failed change is reported in the class of engine failures.
         error.trouble = Trouble::Engine;
     }
     // Even an inner run that succeeds ends with an error, which says that git's version is
@@ -256,12 +272,15 @@ fn conclude(
             Some(Problem::engine(cause, message, format!("{}; {retry}", problem.resolution)));
         return Outcome::Failed;
     }
+    // A compose service is on its old version if its quarantine still holds. That is lifted when it
+    // goes forward again.
     let is_back = |key: &&ServiceKey| record.last_quarantine(key).is_some_and(Quarantine::holds);
     if rollback.tried.is_empty() || !failure.culprits.keys().any(|key| is_back(&key)) {
-        // The change failed before it replaced anything, or went forward again because the old version
-        // failed.
+        // The change failed before it replaced anything, or went forward again because
+        // the old version failed.
         return Outcome::Failed;
     }
+    // Name only the compose services on which the rollback has really acted.
     let mut restored: Vec<&ServiceKey> =
         failure.culprits.keys().chain(&failure.companions).filter(is_back).collect();
     restored
@@ -272,7 +291,8 @@ fn conclude(
     if let Some(error) =
         report.error.as_mut().filter(|error| !error.cause.keeps_advice_after_rollback())
     {
-        // The failed container is gone, so `docker logs` would show the wrong one.
+        // Replace the advice, unless the remedy lies on the host. The failed container is gone, so
+        // `docker logs` would show the wrong one.
         let name = &report.name;
         error.resolution = format!(
             "{}, or {} tries this one again; {}",
@@ -301,8 +321,8 @@ fn culprit_for<'a>(
     }
 }
 
-/// Returns true if the engine has just started all containers at once. A container that failed in
-/// that rush may be good the next time.
+/// Returns true if the engine has started within the last minutes (`SETTLING`). It then starts all
+/// containers at once, and one that failed in that rush may be good the next time.
 fn engine_restarted(scope: RunScope<'_>) -> bool {
     let now = scope.now();
     let Ok(engine) = scope.cx.clients.engine() else { return false };

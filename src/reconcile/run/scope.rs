@@ -21,9 +21,10 @@ use RunKind::*;
 /// The service that a run works on, and the kind of run. No step changes it.
 #[derive(Clone, Copy)]
 pub struct RunScope<'a> {
-    /// The context of the pass.
+    /// What all runs of a pass (one fetch, then a run of each service) share: the configuration,
+    /// the commit, the state folder and the clients.
     pub cx: &'a Context<'a>,
-    /// The service, with the settings of its stacks as far as they are known.
+    /// The service, with the `x-renew` settings of its compose files as far as they are known.
     pub service: &'a Service,
     /// The service as renew.json has it.
     pub configured: &'a Service,
@@ -31,10 +32,11 @@ pub struct RunScope<'a> {
     pub lock: Option<&'a ServiceLock>,
     /// The kind of run.
     pub kind: RunKind,
-    /// The traffic that the run and its inner runs have seen since a snapshot. A preview has none,
-    /// since it takes no snapshot.
+    /// The network traffic that the run and its inner runs have seen since a snapshot of data. It
+    /// decides whether that may still be restored. A preview takes no snapshot, and has none.
     pub traffic: Option<&'a RefCell<Traffic>>,
-    /// How the compose services compare with git after the latest of those runs.
+    /// How the compose services compare with git, as this run or one of its inner runs has last
+    /// found. It is stored when the run ends.
     pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,
 }
 
@@ -95,10 +97,12 @@ impl<'a> RunScope<'a> {
         }
     }
 
+    /// Returns true if the run rolls back a failed change.
     pub fn is_rollback(self) -> bool {
         matches!(self.kind, Rollback | RollbackDuringBuild)
     }
 
+    /// Returns true if the run takes place while the run that started it builds an image.
     pub fn is_beside_build(self) -> bool {
         matches!(self.kind, HealDuringBuild | RollbackDuringBuild)
     }
@@ -128,11 +132,13 @@ impl<'a> RunScope<'a> {
         self.cx.clients.clock.now()
     }
 
-    /// Queues another run for each service that has had its run already, and `is_concerned` by a
-    /// tag or a file that this run has moved. That service can then warn of what
-    /// `docker compose up` by hand would start.
+    /// Queues another run for the other services that are affected by an image tag or a file that
+    /// this run has moved. `is_concerned` tells that from their records (their state files). Only
+    /// services that have had their run in this pass need another. It lets them warn that a `docker
+    /// compose up` by hand would now start another version.
     pub fn rerun_services(self, is_concerned: impl Fn(&Record) -> bool) {
         let Context { config, queue, state, .. } = self.cx;
+        // `here` lists the services that run on this host.
         for other in config.here().map(|other| other.name.as_str()) {
             if other != self.name()
                 && queue.has_run(other)
@@ -151,6 +157,8 @@ impl<'a> RunScope<'a> {
         self.cx.clients.engine()?;
         let loaded = self.cx.state.load(self.name())?;
         let record = loaded.record.clone();
+        // Remember what was loaded, so that the run can tell later that it has nothing new to
+        // store.
         self.cx.loaded.replace(Some(loaded));
         record.keep_secret();
         Ok(record)

@@ -13,8 +13,9 @@ use crate::state::Record;
 /// The compose services that are not rolled back, each with the reason.
 pub type SkippedRollbacks = BTreeMap<ServiceKey, String>;
 
-/// The reason why a compose service may not go back, if there is one. By default it stays if a
-/// `one_shot` has completed in the change: the old release might not read what that has migrated.
+/// The reason why a compose service may not be rolled back, if there is one. `record` is the
+/// service's state file, which describes the old release. `one_shot` is a job, such as a migration,
+/// that has completed in the same change, if any.
 pub fn hindrance(
     scope: RunScope<'_>,
     record: &Record,
@@ -23,11 +24,16 @@ pub fn hindrance(
 ) -> Option<String> {
     let on_failure = scope.service.for_compose_service(&key.service).on_failure;
     Some(match (record.service(key), on_failure, one_shot) {
+        // This is the very first deployment. If only this compose service is new, its rollback is
+        // its removal.
         (None, ..) if !record.is_release() => "there is no earlier release".to_owned(),
         (_, Some(OnFailure::Keep), _) => "on_failure is \"keep\"".to_owned(),
+        // The record lacks the definition of the old containers, so they cannot be recreated.
         (Some(old), ..) if !old.is_known() => {
             "it is unknown how the old version was made".to_owned()
         }
+        // The old release might not read what the job has migrated. So the new version stays,
+        // unless `on_failure` is set.
         (_, None, Some(ran)) => after_migration(ran),
         (_, Some(OnFailure::Rollback | OnFailure::Auto) | None, _) => return None,
     })
@@ -40,6 +46,8 @@ pub fn not_rolled_back(service: &str, record: &Record, key: &ServiceKey, why: &s
 
 /// The advice on how to take back a compose service that keeps its new version.
 pub fn command(service: &str, record: &Record, key: &ServiceKey) -> String {
+    // `renew rollback` needs a release to go to: one before the current, or the current one itself
+    // while the change is only an *attempt*, which has not become a release.
     let has_earlier =
         record.is_release() && (record.newest_release > 1 || record.attempt(key).is_some());
     match record.service(key) {

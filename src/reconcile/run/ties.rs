@@ -40,7 +40,8 @@ use crate::stacks::model::sharing;
 use crate::stacks::model::storage::data::{mounted_by, written_by};
 use crate::state::ServiceRecord;
 
-/// A compose service before and after a change. An empty record stands for its absence.
+/// A compose service before and after a change, as entries of the record (the service's state
+/// file). An empty entry means that it does not exist on that side.
 pub struct Versions<'a> {
     pub key: ServiceKey,
     pub old: ServiceRecord,
@@ -64,6 +65,8 @@ pub fn describe(
     let mut change = ChangedServices::default();
     for one in versions {
         let has_data = one.containers.iter().any(|c| holds_data(scope, c, &one.new.files));
+        // Going back is a risk only for a good version with data. Even that goes back if it cannot
+        // or should not stay without a failed one, or if its own settings say so.
         let is_worth_keeping = one.is_good
             && has_data
             && !takes_all
@@ -72,6 +75,8 @@ pub fn describe(
             && !demands_rollback(scope, &one.key);
         change.all.insert(one.key.clone());
         change.worth_keeping.extend(is_worth_keeping.then(|| one.key.clone()));
+        // Add its ties: first those of `depends_on`, then those found by comparing it with each
+        // other compose service of the change.
         let needed = dependencies.dependencies_of(&one.key, &[Edge::DependsOn]);
         change.ties.add(&one.key, Edge::DependsOn, needed);
         for other in versions.iter().filter(|other| other.key != one.key) {
@@ -98,12 +103,14 @@ pub fn for_waiting(
     observation: &Observation,
 ) -> ChangedServices {
     let mut change = describe(scope, versions, dependencies, &BTreeSet::new());
+    // For each compose service, its step of version in two readings: by number and by whole tag.
     let steps = versions.iter().map(|it| (&it.key, [it.step(scope), it.step_of_tags()])).into_map();
     for (&key, own) in &steps {
         for (&other, theirs) in steps.iter().filter(|(other, _)| **other != key) {
             if release_needs(observation, key, other) {
                 change.ties.add(key, Edge::DependsOn, [other.clone()]);
             }
+            // Two that make the same step in one project are probably parts of one product.
             let is_twin = theirs.iter().any(|step| step.is_some() && own.contains(step));
             if is_twin && key.project == other.project {
                 change.ties.add(key, Edge::Shares, [other.clone()]);
@@ -118,6 +125,8 @@ pub fn for_waiting(
 pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &ServiceKey) -> bool {
     let record = &observation.record;
     let Some((own, theirs)) = record.service(key).zip(record.service(other)) else { return false };
+    // `depends_on` names compose services of the same project only, whereas a host name may reach
+    // into another project.
     let depends = match record.pending.dependencies_of(key) {
         Some(names) => names.contains(&other.service),
         None => observation.containers_of(key).any(|it| it.depends_on(&other.service)),
@@ -127,7 +136,8 @@ pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &Servic
             || addresses(own, (other, theirs), observation.containers_of(other)))
 }
 
-/// Returns true if a `version` names another compose service or one of its `containers` as a host.
+/// Returns true if the definition of `version` uses another compose service as a host, as in
+/// `DB_HOST=db`. `key`, `other` and `containers` describe that other one, and supply its names.
 fn addresses<'c>(
     version: &ServiceRecord,
     (key, other): (&ServiceKey, &'c ServiceRecord),
@@ -167,6 +177,7 @@ pub fn may_use_a_database(
     let needed = dependencies.dependencies_of(key, &[Edge::DependsOn]);
     let mut variables = definition["environment"].as_object().into_iter().flatten();
     let others = neighbours.into_iter().filter(|other| !other.belongs_to(key));
+    // A failed look-up (`ok()` gives `None`) counts as a find.
     variables.any(|(name, _)| is_database_address(name))
         || databases(scope, definition, &needed, others).ok().is_none_or(|all| !all.is_empty())
 }
@@ -210,6 +221,7 @@ impl Versions<'_> {
         let mut others =
             all.iter().filter(|it| failed.contains(&it.key) && it.key.project == self.key.project);
         others.any(|other| other.step(scope).as_ref() == Some(&step))
+            // No compose service depends on this one.
             && dependencies.sources(&[Edge::DependsOn], &self.key).is_empty()
             && !may_use_a_database(scope, &self.key, &self.new.definition, dependencies)
     }
@@ -217,6 +229,7 @@ impl Versions<'_> {
     /// Returns true if this compose service has kept its image, and shares a changed network with
     /// one of the `failed`. That network can only go back with all its containers.
     fn follows_a_network(&self, all: &[Versions<'_>], failed: &BTreeSet<ServiceKey>) -> bool {
+        // The networks of this compose service whose settings differ between the two versions.
         let before = self.old.definition["networks"].as_object().into_iter().flatten();
         let mut changed = before.filter_map(|(key, old)| {
             Some((key, self.new.definition["networks"].get(key).filter(|new| *new != old)?))
@@ -228,17 +241,19 @@ impl Versions<'_> {
             })
     }
 
-    /// The step of version that a new image makes, such as `["2.4", "2.5"]`. It comes from the tags
-    /// if they differ, else from what the images say of themselves. A variant such as `-cuda` is no
-    /// part of a version.
+    /// The step of version that a new image makes, such as `["2.4", "2.5"]`; `None` if the image is
+    /// the same or the step is unknown. A variant such as `-cuda` is no part of a version.
     fn step(&self, scope: RunScope<'_>) -> Option<[String; 2]> {
         self.new_image()?;
+        // Try the tags first: `v2.4-cuda` gives `2.4`.
         let tags = [&self.old, &self.new].map(|it| name_and_tag(&it.image).1);
         let [from, to] =
             tags.map(|tag| tag.split('-').next().unwrap_or(tag).trim_start_matches('v'));
         if from != to && !from.is_empty() {
             return Some([from.to_owned(), to.to_owned()]);
         }
+        // The tags do not tell, as with `latest`. Use the versions that the images state
+        // themselves.
         let [old, new] =
             [&self.old, &self.new].map(|it| claims_of(scope.cx.clients, &it.image, &it.image_id));
         let VersionChange { from, to, .. } = new.after(old).filter(|it| it.from != it.to)?;
@@ -261,6 +276,7 @@ impl Versions<'_> {
             || self.new_image().is_some_and(|image| other.new_image() == Some(image))
     }
 
+    /// The id of the new image, if it is known and differs from the old one.
     fn new_image(&self) -> Option<&str> {
         Some(self.new.image_id.as_str()).filter(|id| !id.is_empty() && *id != self.old.image_id)
     }
@@ -270,6 +286,8 @@ impl Versions<'_> {
     /// data from it.
     fn is_bound_to(&self, other: &Versions<'_>) -> bool {
         let (mine, theirs) = (&self.new.definition["service"], &other.new.definition["service"]);
+        // True if this one joins `other`, as with `network_mode: service:vpn` or `volumes_from`. A
+        // mere `restart: true` in `depends_on` shares nothing.
         let joins = sharing::ties(mine).into_iter().any(|tie| match tie.parent {
             _ if tie.shared == Shared::Restarts => false,
             Parent::Service(name) => other.key == ServiceKey::new(&self.key.project, &name),
@@ -277,6 +295,7 @@ impl Versions<'_> {
                 is_name_of(&name, &other.key, theirs["container_name"].as_str())
             }
         });
+        // The ports, name and addresses that `other` had before the change, and has no longer.
         let given_up = &claims(&other.old.definition["service"]) - &claims(theirs);
         joins
             || !claims(mine).is_disjoint(&given_up)
@@ -290,6 +309,7 @@ impl Versions<'_> {
     /// version of `other` has let go of. Neither can go back alone, or that data would have two
     /// writers, or none.
     fn took_data_from(&self, other: &Versions<'_>) -> bool {
+        // The places that `version` writes to, and `without` does not.
         let only_in = |version: &ServiceRecord, without: &ServiceRecord| {
             let (mut data, also) = (written_in(version), written_in(without));
             data.retain(|place| !also.iter().any(|it| it.contains(place)));
@@ -301,6 +321,7 @@ impl Versions<'_> {
             .any(|taken| given_up.iter().any(|it| it.overlaps(taken)))
     }
 
+    /// The mounted paths of the repository that both versions have, with different content.
     fn changed_files(&self) -> impl Iterator<Item = &Path> {
         let changed = self
             .new

@@ -22,8 +22,9 @@ use crate::state::{Forward, Quarantine, Record};
 /// The compose services that go forward again, with the failure that causes it.
 pub type Returning = BTreeMap<ServiceKey, Problem>;
 
-/// Finds the compose services whose old version has failed after a rollback, and those of their
-/// dependencies that went back only because another compose service failed.
+/// Finds the compose services that go forward again: those whose old version has failed after a
+/// rollback, and those of their dependencies that went back only because another compose service
+/// failed. The `record` is the service's state file, and has the quarantine.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -31,11 +32,14 @@ pub fn find(
     applied: &Applied,
 ) -> Result<Returning, Problem> {
     let mut returning = Returning::new();
+    // The usual case: nothing is kept on its old version with a way forward. `waits` lists the
+    // compose services that are kept from git's version, with their reasons.
     if !plan.target.waits().by_service.keys().any(|key| entry_of(plan, record, key).is_some()) {
         return Ok(returning);
     }
     let mut failed = applied.failed();
-    // The old version may crash only after its soak.
+    // The old version may crash only after its verification has ended. So a container in a crash
+    // loop counts as failed too, unless this run has a verdict on it.
     for container in plan.observation.looping(scope.cx.clients, scope.service)? {
         let problem = restarting(&container.compose_service, &container.name, 0);
         if !applied.verdicts.contains_key(&container.key()) {
@@ -45,6 +49,8 @@ pub fn find(
     let probation = TimeDelta::from_std(scope.service.verify.probation).unwrap_or(TimeDelta::MAX);
     for (key, problem) in failed {
         let Some(entry) = entry_of(plan, record, &key) else { continue };
+        // The rollback is recent if it is not verified yet (its *attempt* is still in the record),
+        // or if it lies less than `verify.probation` back. A later failure is hardly its result.
         let is_recent = record.attempt(&key).is_some() || scope.now() - entry.since < probation;
         // A crash always counts. A failed check counts only if the new version had not failed by
         // itself, and went back with another compose service.
@@ -58,6 +64,7 @@ pub fn find(
         let is_old =
             old.is_some_and(|old| plan.observation.ids_of(&key).is_subset(&old.containers));
         if is_old && is_recent && is_worse {
+            // A new `web` may need the new `db`, so that goes forward too, unless it has failed.
             for needed in plan.target.dependencies_of(&key) {
                 if entry_of(plan, record, &needed).is_some_and(|entry| !entry.is_culprit()) {
                     returning.entry(needed).or_insert_with(|| problem.clone());
@@ -85,8 +92,9 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &R
         if let Some(entry) = entries.and_then(|entries| entries.last_mut()) {
             entry.forward = Some(Forward::Taken);
         }
-        // The new version may use mounts to which a person has moved the data. An old version that
-        // was never good has taken no data which those lack, so the move is accepted again.
+        // An operator may have accepted that the new version mounts its data from another place. If
+        // the old version never passed verification (its attempt is still there), it has received
+        // no data that the new place lacks. So that consent is given again.
         if record.attempt(key).is_some() {
             let mounts = used_mounts(record, key);
             record.accepted.extend(mounts);
@@ -98,7 +106,8 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &R
     }
 }
 
-/// Merges the report of the run that went forward into that of the rollback, and returns the result.
+/// Merges the report of the inner run, which went `forward`, into that of the outer run, and
+/// returns the result of both.
 pub fn conclude(
     returning: &Returning,
     forward: ServiceReport,
@@ -112,7 +121,8 @@ pub fn conclude(
         report.notes.push(format!("{} {fate} in the rollback {}", key.service, problem.message));
     }
     report.error = forward.error;
-    // Alone, the failure of the new version would read as that of the old one.
+    // If the new version has failed as well, name both failures. Alone, that of the new version
+    // would read as that of the old one.
     if let (Some(new), Some(old), Some(Outcome::Failed)) =
         (&mut report.error, returning.values().next(), forward.result)
         && !forward.tried.is_empty()
@@ -122,6 +132,7 @@ pub fn conclude(
     }
     applied.tried.extend(forward.tried);
     match forward.result {
+        // Some version is still in quarantine, so on the whole the change remains rolled back.
         Some(Outcome::Quarantined) => Outcome::RolledBack,
         result => result.unwrap_or(Outcome::Failed),
     }

@@ -60,6 +60,7 @@ struct Review<'a> {
     scope: RunScope<'a>,
     record: &'a Record,
     probation: &'a Probation,
+    /// The time of the change, and `verify.timeout`.
     times: ChangeTimes,
 }
 
@@ -68,12 +69,14 @@ struct Review<'a> {
 pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbacks, Problem> {
     let (now, verify, mut skipped_rollbacks) =
         (scope.now(), scope.service.verify, SkippedRollbacks::new());
+    // There is nothing to review after the probation, nor in a run that is itself a rollback.
     let probation = record.probation.as_ref().filter(|probation| now < probation.until);
     let Some(probation) = probation.filter(|_| !scope.is_rollback()) else {
         return Ok(skipped_rollbacks);
     };
     let [length, timeout] = [verify.probation, verify.timeout]
         .map(|time| TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX));
+    // The record has only the end of the probation, so derive the time of the change from that.
     let changed = probation.until.checked_sub_signed(length).unwrap_or(DateTime::UNIX_EPOCH);
     if changed > now {
         // The clock was set back, so events before and after the change look alike.
@@ -81,12 +84,15 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
     }
     let times = ChangeTimes { changed, well_since: Some(changed), timeout };
     let review = Review { scope, record, probation, times };
+    // The health baseline is the record's memory of how the containers have behaved: their exits,
+    // and which health checks were failing. The review updates a copy.
     let mut baseline = record.pending.baseline.clone();
     let mut faults = review.find_faults(&mut baseline, &mut skipped_rollbacks)?;
     // The earlier releases are read even if nothing has failed, so that a broken file is logged
     // before a rollback needs it.
     let releases = releases::load(&scope.cx.state, scope.name());
     let earlier = releases.iter().rev().find(|release| release.id < record.release);
+    // Drop the failures that cannot be rolled back, and note the reason for each.
     faults.retain(|key, (cause, message)| {
         let why = review
             .hindrance(key)
@@ -102,6 +108,7 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
         skipped_rollbacks.insert(key.clone(), why);
         false
     });
+    // If no failure remains, only the baseline changes.
     let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else {
         record.pending.baseline = baseline;
         return Ok(skipped_rollbacks);
@@ -111,6 +118,7 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
     }
+    // A preview has no lock.
     if let Some(lock) = scope.lock {
         scope.cx.state.store(lock, record)?;
     }
@@ -136,6 +144,9 @@ impl Review<'_> {
                 // If a completed one-shot fails later, a person or a timer has started it, not the
                 // change.
                 let recorded = self.record.service(&key).filter(|recorded| !recorded.completed);
+                // Judge only the containers that the change has made and the record lists. Leave
+                // out one that compose is replacing (it has a temporary name), and an old one that
+                // still runs beside its successor (`Outgoing`).
                 if names.contains(&key.service)
                     && !torn.contains_key(&container.id.0)
                     && !is_temporary(&container.name)
@@ -143,11 +154,13 @@ impl Review<'_> {
                     && recorded.is_some_and(|known| known.containers.contains(&container.id.0))
                     && let Some(mut seen) = clients.engine()?.inspect(&container.id)?
                 {
+                    // A health check that was failing before the change does not count.
                     hide_waived_check(&baseline.checks, &key, &mut seen);
                     let mut log = self.exits(&key, &seen)?;
                     if let Some(fault) =
                         self.fault(&container, &seen, &mut log, skipped_rollbacks)?
                     {
+                        // One replica that has failed outweighs the excuse of another.
                         skipped_rollbacks.remove(&key);
                         faults.entry(key).or_insert(fault);
                     }
@@ -168,6 +181,8 @@ impl Review<'_> {
         let unbroken = ExitLog { until: self.times.changed, ..unbroken };
         let known = baseline.exits.get(&seen.id.0).cloned().unwrap_or(unbroken);
         let mut log = exits(self.scope.cx.clients, seen, Some(known))?;
+        // Exits that no run has seen count as planned, if the old version had as many by design
+        // (its *habit*), as a worker has that ends after each batch.
         log.assume(baseline.habit(key));
         Ok(log)
     }
@@ -198,6 +213,8 @@ impl Review<'_> {
         let (engine, changed) = (self.scope.cx.clients.engine()?, self.times.changed);
         let has_stayed_up = is_up_since(engine, changed, self.scope.now())?;
         for exit in log.exits.iter_mut().filter(|exit| exit.at > changed && !exit.is_excused) {
+            // A neighbour was in trouble during that run of the container, or the engine has
+            // started since shortly before the exit.
             exit.is_excused = neighbours.excuse(exit.began..exit.at).is_some()
                 || !has_stayed_up && !is_up_since(engine, exit.at - SETTLING, self.scope.now())?;
         }
@@ -219,6 +236,8 @@ impl Review<'_> {
         let has_crashed = ![0, KILLED, TERMINATED].contains(&exit_code) || seen.oom_killed;
         let is_unhealthy = seen.state == State::Running && seen.is_unhealthy();
         let (started, ended) = (seen.started_at.unwrap_or(now), seen.finished_at.unwrap_or(now));
+        // The other two symptoms: it is down after a crash that no earlier run has excused, or it
+        // has crashed and restarted since the change.
         let has_exited = seen.state == State::Exited && has_crashed && !log.excuses(ended);
         let is_looping = is_loop(log, seen, self.scope.service.verify.soak, now);
         let has_restarted = is_looping || log.failures_after(self.times.changed) > 0;
@@ -229,6 +248,7 @@ impl Review<'_> {
         let mut gone = vanished::of_container(clients.engine()?, container)?;
         gone.extend(self.record.service(&key).into_iter().flat_map(vanished::devices));
         if let Some(path) = gone.first() {
+            // Excuse the exits in the log too, since the path may be back by the next run.
             log.excuse_all();
             if has_exited {
                 log.excuse_end(started..ended);
@@ -241,6 +261,8 @@ impl Review<'_> {
         let name = &key.service;
         self.excuse_exits(log, &neighbours)?;
         let unexcused = self.crashes(&key, seen, log);
+        // Name the symptom. Fewer than `RESTARTS_MAX` restarts, without a crash loop or another
+        // symptom, are tolerated.
         let (sign, cause, message) =
             if unexcused >= RESTARTS_MAX || is_looping && !is_unhealthy && !has_exited {
                 let message =
@@ -259,6 +281,8 @@ impl Review<'_> {
             } else {
                 return Ok(None);
             };
+        // Ask whether a neighbour (`by`) excuses the failure, from the container's last start until
+        // it failed. `judge` weighs the symptom against that excuse.
         let failed_at = if is_unhealthy { now } else { ended };
         let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
@@ -278,6 +302,9 @@ impl Review<'_> {
         }
         // A new connection, because an engine that is shutting down still answers on the old one.
         let engine = clients.connect_engine()?;
+        // The engine must have been up since the exit. For a container that has not exited, it must
+        // have been up since shortly (`SETTLING`) before its start, or since the change if that
+        // came later.
         let started = seen.started_at.unwrap_or(now) - SETTLING;
         let since = if has_ended { seen.finished_at } else { None };
         is_up_since(&engine, since.unwrap_or(self.times.changed.max(started)), now)
@@ -290,6 +317,7 @@ impl Review<'_> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
         let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        // True if the failing compose service uses the other one as a host, as in `DB_HOST=db`.
         let is_named = |other: &ServiceKey, known: Option<&ServiceRecord>| {
             let theirs = known.map(|known| &known.definition["service"]);
             let hosts = HostNames::declared(&other.service, theirs, []);
@@ -299,6 +327,8 @@ impl Review<'_> {
         let mut setting =
             Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks, &cx.state);
         // An application may exit only now because its database, which changed with it, was slow.
+        // So what it needs of the change is marked as possibly still starting (`unproven`). That
+        // does not excuse a failing health check.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             if is_named(&other, self.record.service(&other))
                 || setting.relation(&other) == Relation::Dependency
@@ -307,6 +337,8 @@ impl Review<'_> {
             }
         }
         let mut neighbours = Neighbours::of(cx.clients, seen, &setting)?;
+        // Look through the records of all services on this host for a needed one without
+        // containers.
         let existing = cx.clients.engine()?.all_compose_containers()?;
         for service in cx.config.here() {
             for (other, known) in
@@ -344,6 +376,7 @@ impl Review<'_> {
     fn hindrance(&self, key: &ServiceKey) -> Option<String> {
         let mut changed = self.probation.keys();
         let one_shot = changed.find(|key| self.record.service(key).is_some_and(|it| it.completed));
+        // The present version was rolled back once, and deployed again because the old one failed.
         let versions = self.record.last_quarantine(key).zip(self.record.service(key));
         if versions.is_some_and(|(entry, now)| !entry.holds() && entry.target.runs_as(now)) {
             return Some("its old version has failed in a rollback".to_owned());
@@ -361,6 +394,7 @@ impl Review<'_> {
         skipped_rollbacks: &mut SkippedRollbacks,
     ) -> Result<Record, Problem> {
         let containers = self.scope.cx.clients.engine()?.all_compose_containers()?;
+        // Collect the compose services that differ between the two releases.
         let keys = self.record.services().chain(earlier.services()).map(|(key, _)| key);
         let mut versions = Vec::new();
         for key in keys.collect::<BTreeSet<_>>() {
@@ -375,15 +409,19 @@ impl Review<'_> {
                 });
             }
         }
+        // Find the ties among them, and from those the ones that keep their new version.
         let failed = faults.keys().cloned().collect();
         let all = ties::describe(self.scope, &versions, &self.dependencies(), &failed);
         let (kept, mut record) = (kept(&failed, &all), self.record.clone());
         skipped_rollbacks.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
         let now = self.scope.now();
         for Versions { key, new, .. } in versions {
+            // One that has not failed itself goes back under the first failure, which `with` names.
             let fault = faults.get_key_value(&key).or(faults.first_key_value());
             let goes = !kept.contains(&key) && self.hindrance(&key).is_none();
             let Some((culprit, (cause, message))) = fault.filter(|_| goes) else { continue };
+            // `absent` says that the change was a removal. The new version has passed its
+            // verification, so going `forward` to it again is possible if the old one fails.
             let entry = Quarantine {
                 absent: self.record.service(&key).is_none(),
                 with: (*culprit != key).then(|| culprit.clone()),
@@ -392,6 +430,8 @@ impl Review<'_> {
             };
             record.set_back(&key, earlier.service(&key), entry);
         }
+        // Give the record its release number. If data has been moved since the earlier release,
+        // point the recorded mounts to its new place.
         record.return_to(earlier);
         moves::follow(&mut record, |_| true);
         Ok(record)
