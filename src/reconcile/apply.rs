@@ -78,9 +78,13 @@ impl Apply<'_> {
         actions: &[Action],
         verdicts: &mut Verdicts,
     ) -> Resumable<Vec<ServiceKey>> {
+        // A tie is a namespace or volumes that a container shares with another, perhaps across
+        // stacks.
         let ties = ties(self.desired);
         let (mut waiting, mut finished) = (BTreeMap::new(), Vec::new());
         for (index, waves) in &mut remaining.stacks {
+            // A stack does not begin while an earlier one is unfinished, unless the two may
+            // overlap.
             if waves.is_none()
                 && !waiting.keys().all(|other| self.may_overlap([*index, *other], actions, &ties))
             {
@@ -98,11 +102,15 @@ impl Apply<'_> {
         if let Some(wakeup) = waiting.into_values().min() {
             return Err(Halt::Wait(wakeup));
         }
+        // All stacks are done, so the removals follow. An orphan stays if its successor may have
+        // failed.
         let (stay, go): (Vec<&Action>, Vec<&Action>) = remaining
             .removals
             .iter()
             .partition(|action| remove::is_still_needed(action, self.sequence, verdicts));
         remove::remove_all(self, &go, verdicts);
+        // Remove the ended `pre_start` hooks. A removed compose service counts as good for this, so
+        // that its hooks go too.
         let removed = actions.iter().filter(|action| action.step == Step::Remove);
         let removed = removed.map(|action| (action.key(), Verdict::Good));
         launch::clear_hooks(self.clients, &removed.chain(verdicts.clone()).into_map());
@@ -111,7 +119,9 @@ impl Apply<'_> {
     }
 
     /// Returns true if one of two stacks may begin while the other is being verified: they are
-    /// unrelated, and neither stops a running container.
+    /// unrelated, and neither stops a running container. That is never so in a rollback
+    /// (`Backward`), or if a compose service takes a port, a name, an address or data from another
+    /// (`turns`).
     fn may_overlap(&self, stacks: [usize; 2], actions: &[Action], ties: &Ties) -> bool {
         let [Some(one), Some(other)] = stacks.map(|index| self.desired.stacks.get(index)) else {
             return false;

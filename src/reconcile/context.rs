@@ -69,6 +69,7 @@ pub struct Context<'a> {
     pub config: &'a Config,
     /// The working tree.
     pub worktree: Worktree<'a>,
+    /// The ids of the containers that the services previewed so far would replace.
     replaced: RefCell<BTreeSet<String>>,
 }
 
@@ -88,6 +89,8 @@ impl<'a> Context<'a> {
     /// Creates the context of a pass towards the target of `worktree`.
     pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
         let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
+        // A sync has the `repository`, or relies on what another pass has read of it (`Shared`). It
+        // keeps its temporary files in the state directory, and a preview does not.
         let is_sync = repository.is_some() || clients.round.freshness.get() == Freshness::Shared;
         let temp = if is_sync { state.temp() } else { sys::disk::trust::temp_dir() };
         let skip = config.state_dir.clone();
@@ -159,6 +162,8 @@ impl<'a> Context<'a> {
             let place = self.git.top().join(self.git.base());
             let stacks = self.config.services.iter().flat_map(|service| &service.stacks);
             let folders = stacks.filter_map(|files| Some(place.join(files.first()?.parent()?)));
+            // A stack that `discover` found may have moved, and its containers may still name an
+            // earlier folder.
             let members = self.config.services.iter().flat_map(|service| &service.discovered);
             let earlier = members.flat_map(|member| &member.moved).flat_map(Moved::folders);
             let earlier = earlier.map(|folder| place.join(folder));

@@ -56,6 +56,7 @@ pub(crate) fn listen_and_watch(
     loop {
         let due =
             [hints.debounce.next_due(), hints.restarts.next_due(), hints.next_poll, first_poll];
+        // Sleep until an event arrives, or the earliest of these times has come.
         let due = due.into_iter().flatten().min();
         let limit = due.map(|due| due.saturating_sub(clock.monotonic()));
         let woken = listener.ending.wait(Some(subscription.as_fd()), limit).map_err(|cause| {
@@ -69,6 +70,8 @@ pub(crate) fn listen_and_watch(
         if first_poll.take_if(|due| *due <= clock.monotonic()).is_some() {
             hints.catch_up(clients)?;
         }
+        // Wake a run for the compose services that keep restarting, and for those with a fault that
+        // has outlasted the quiet time.
         let mut faulty = hints.restarts.take_due(clock.monotonic());
         if hints.debounce.next_due().is_some_and(|due| due <= clock.monotonic()) {
             faulty.extend(confirm(clients, &mut subscription, &mut hints)?);
@@ -85,7 +88,10 @@ pub(crate) fn listen_and_watch(
 /// The work that the events so far call for, each part with the time at which it is due.
 #[derive(Default)]
 struct Hints {
+    /// The suspected faults, such as an exit, each waiting for its project to be quiet.
     debounce: Debounce<LiveEvent>,
+    /// The exits in a row of each container. Enough of them wake a run, which then looks for a
+    /// crash loop.
     restarts: Restarts,
     /// The time of the next poll of the health checks.
     next_poll: Option<Duration>,
@@ -97,6 +103,7 @@ impl Hints {
         let now = clients.clock.monotonic();
         self.next_poll = Some(now);
         for container in clients.engine()?.all_compose_containers()? {
+            // Its earlier exits were not counted, so it gets a full row of them at once.
             if container.state == State::Restarting {
                 self.restarts.note_row(container.id.as_str(), &container.key(), now);
             }
@@ -146,7 +153,8 @@ fn confirm(
         }
         match engine.inspect(&event.id).map(|found| found.map(|container| container.state)) {
             Ok(Some(State::Restarting | State::Removing)) => debounce.put_off(fault, now),
-            // The engine answers only once a start or a removal is through. Its event comes next.
+            // The container that died runs again or is removed, so this fault is dropped. The
+            // engine answers only once a start or a removal is through, and that event comes next.
             Ok(Some(State::Running) | None) if event.change == Lifecycle::Died => {}
             _ => {
                 faulty.insert(key.clone());

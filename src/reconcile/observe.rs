@@ -71,7 +71,8 @@ pub struct Observation {
     pub outgoing: Vec<Container>,
     /// The record, in which each attempt whose containers exist is entered as if it were released.
     pub record: Record,
-    /// The compose services of those attempts and of the outgoing containers. They are not verified yet.
+    /// The compose services of those attempts and of the outgoing containers. They are not verified
+    /// yet.
     pub unproven: BTreeSet<ServiceKey>,
     /// The containers that renew has stopped as orphans.
     pub stopped_orphans: StoppedOrphans,
@@ -83,7 +84,8 @@ impl Observation {
         self.facts_of(key).any(|fact| !fact.lost_networks.is_empty())
     }
 
-    /// The containers of a compose service, without half-made replacements.
+    /// The containers of a compose service, without half-made replacements (those that still have
+    /// compose's temporary name).
     pub fn containers_of<'s>(&'s self, key: &'s ServiceKey) -> impl Iterator<Item = &'s Container> {
         self.containers.iter().filter(|c| c.belongs_to(key) && !is_temporary(&c.name))
     }
@@ -158,8 +160,9 @@ impl Observation {
     }
 }
 
-/// Collects the planner's input for `desired`, which is what git declares. If changes are deferred,
-/// it also covers the `fallback`, in which the compose services that wait have their release.
+/// Collects the planner's input for `desired`, which is what git declares. If some changes have to
+/// wait, it also covers the `fallback`: the same stacks, in which each waiting compose service is
+/// described by its current release.
 ///
 /// # Errors
 /// Fails if the engine does not answer. A registry that does not answer counts as unknown.
@@ -172,14 +175,19 @@ pub fn observe(
     record: &Record,
 ) -> Result<Observation, Problem> {
     let clients = cx.clients;
-    let running = fallback.unwrap_or(desired);
-    let (containers, outgoing) = list(cx, stacks, running)?;
+    let effective = fallback.unwrap_or(desired);
+    // List the containers, and note what the record says of their compose services. This comes
+    // before the attempts are entered as released.
+    let (containers, outgoing) = list(cx, stacks, effective)?;
     let mut joins = Joins::new(clients, desired, cx.replaced());
     let abandoned = abandoned_additions(desired, record, &containers);
     let stopped_orphans = StoppedOrphans::among(&cx.state, &containers);
-    let declared: Keys = desired.services().chain(running.services()).map(|(key, _)| key).collect();
+    let declared: Keys =
+        desired.services().chain(effective.services()).map(|(key, _)| key).collect();
     let released: Keys =
         containers.iter().map(Container::key).filter(|key| was_released(record, key)).collect();
+    // Bring a copy of the record up to date with the containers. A compose service with an outgoing
+    // container is unverified, unless a rollback is returning to that container.
     let record = &with_restarted(record, &containers, &stopped_orphans);
     let (mut record, mut unproven) =
         with_attempts(cx, stacks, desired, record, &containers, &mut joins);
@@ -187,14 +195,18 @@ pub fn observe(
         .extend(outgoing.iter().filter(|it| !outgoing::returns(it, &record)).map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
     elsewhere::forget_vanished(&mut record);
+    // Describe each container for the planner.
     let mut notes = condition::Notes::default();
     let mut facts = Vec::with_capacity(containers.len());
     for container in &containers {
+        // An orphan that renew has stopped counts as missing once git declares it again.
         let state = match stopped_orphans.is_down(container) {
             true if declared.contains(&container.key()) => ContainerState::Absent,
             true => ContainerState::Stopped(0),
             false => condition::state_of(clients, desired, container, &record, &mut notes)?,
         };
+        // The planner protects mounts as data. That is needless for a container that counts as
+        // missing and was never part of a release, and for an abandoned addition.
         let never_had_data = state == ContainerState::Absent
             && !stopped_orphans.is_down(container)
             && !released.contains(&container.key());
@@ -221,7 +233,8 @@ pub fn observe(
             lost_networks,
         });
     }
-    clients.fallback.patience.set(down::patience(running, &facts, &record, clients.clock.now()));
+    // The registries are asked next. They get less time if a container waits to be healed.
+    clients.fallback.patience.set(down::patience(effective, &facts, &record, clients.clock.now()));
     let images = images_of(
         clients,
         (service, stacks),
@@ -229,17 +242,20 @@ pub fn observe(
         (&containers, &facts),
         &mut record,
     )?;
+    // Keep the findings about exited containers, and collect the remaining facts.
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
     let mut begun = begun_changes(&record, &facts, &outgoing, &unproven);
     begun.extend(stopped_orphans.unfinished((&containers, &facts), &record, &declared));
+    // These are the files that a power cut had damaged when a container started.
     let torn = torn_files::by_container(&cx.state);
     let observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
     Ok(Observation { observed, containers, outgoing, record, unproven, stopped_orphans })
 }
 
-/// Collects the facts about the images of `desired` and of the `fallback`, and notes their origin in the `record`.
+/// Collects the facts about the images of `desired` and of the `fallback`, and notes their origin
+/// in the `record`.
 fn images_of(
     clients: &Clients<'_>,
     (service, stacks): (&Service, &Stacks),
@@ -250,6 +266,8 @@ fn images_of(
     let sources = Sources::of(stacks, service);
     let aging = Aging::of(desired, &sources);
     let scan = ImageScan { clients, service, aging: &aging, containers };
+    // Look up the local images and their tags. If both use a reference, the facts for `desired`
+    // replace those for the fallback.
     let mut images = BTreeMap::new();
     if let Some(fallback) = fallback {
         images = scan.facts(fallback, &BTreeMap::new(), record)?;
@@ -259,6 +277,8 @@ fn images_of(
     images::find_lacking_platforms(clients, desired, record, &mut images)?;
     origin::note(record, &images);
     mark_failed(record, &mut images);
+    // Hold back the images that are younger than `image_min_age`, then find the builds that are
+    // due.
     aging.apply(clients, facts, stacks, record, &mut images)?;
     builds::compare(clients, &sources, record, &mut images)?;
     builds::stage(&sources, desired, &mut images);
@@ -294,7 +314,8 @@ fn with_attempts(
     joins: &mut Joins<'_>,
 ) -> (Record, BTreeSet<ServiceKey>) {
     let files = stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
-    // An attempt whose goal git no longer declares needs no check: it is replaced anyway.
+    // The *goal* of an attempt is the version that it deploys. If git no longer declares that
+    // version, compose is not asked about the container: it is replaced anyway.
     let origin = |container: &Container, goal: &ServiceRecord| {
         let declared =
             desired.service(&container.key()).filter(|it| it.definition == goal.definition_sha256);
@@ -356,6 +377,7 @@ fn begun_changes(
             begun.remove(&fact.key());
         }
     }
+    // renew has taken these down for a snapshot or a restore, and has yet to start them.
     begun.extend(record.data.stopped.iter().cloned());
     begun
 }
@@ -366,11 +388,14 @@ fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Contain
     let was_tried =
         |key: &ServiceKey| record.attempt(key).is_some() || record.last_quarantine(key).is_some();
     let mut keys: Keys = containers.iter().map(Container::key).filter(was_tried).collect();
+    // `leaving` means that the whole service is taken down. `desired` is then empty, which does not
+    // show that git has dropped anything.
     keys.retain(|key| desired.leaving.is_none() && desired.service(key).is_none());
     keys.retain(|key| !was_released(record, key));
     keys
 }
 
+/// Returns true if a compose service is in the release, or is on record as an orphan.
 fn was_released(record: &Record, key: &ServiceKey) -> bool {
     record.service(key).or(record.orphan(key)).is_some()
 }
@@ -384,14 +409,17 @@ fn mounts_of(
     container: &Container,
 ) -> Vec<Mount> {
     let (key, top) = (container.key(), cx.git.top());
+    // These are the mounted files of the repository. Git has them, so they do not count as data.
     let mut files = record.service(&key).map(|known| known.files.clone()).unwrap_or_default();
     if let Some(declared) = desired.service(&key) {
-        // A tracked file that has been written would stay behind like any other data.
+        // The exception is a file that was written on this host or is no longer tracked. If git
+        // gives its mount another source, it would stay behind like any other data.
         let moving = mounts::given_another_source(&container.mounts, &declared.mounts);
         for path in moving.filter_map(|source| inside(source.to_str()?, top)) {
             files.retain(|file, _| *file != path || !cx.worktree.diff().is_data(file));
         }
     }
+    // The files that renew has decrypted for the container are no data either.
     let mut own = container.mounts.clone();
     own.retain(|mount| !Path::new(&mount.source).starts_with(cx.state.opened()));
     mounts::observed(&own, top, &files)

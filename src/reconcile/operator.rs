@@ -41,6 +41,7 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     reopen_attempts(&mut record);
     record.quarantine.clear();
     record.delays = Delays::default();
+    // The crashes so far no longer count against the containers that have failed.
     record.pending.baseline.forgive_crashes();
     end_hold(&mut record);
     state.store(&lock, &record)?;
@@ -64,8 +65,9 @@ pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
 
 /// Ends the hold and the order of a record. Returns that hold, or else the one that was ordered.
 fn end_hold(record: &mut Record) -> Option<Hold> {
-    // In a record from an earlier version of renew, an order has the form of a hold with snapshots
-    // that are about to be restored. If no exchange has happened yet, that restore is cancelled.
+    // An earlier version of renew stored no order. It stored a hold, and marked the snapshots as
+    // `Restoring`. If none of them has taken the place of its data yet (`is_back`), that restore is
+    // cancelled. Snapshots of that version are known by their empty `writers`.
     if record.order.is_none()
         && record.hold.is_some()
         && !record.data.at(CopyStage::Restoring).any(DataCopy::is_back)
@@ -75,7 +77,7 @@ fn end_hold(record: &mut Record) -> Option<Hold> {
             .copies
             .iter_mut()
             .filter(|it| it.stage == CopyStage::Restoring && it.writers.is_empty());
-        if unbegun.map(|copy| copy.stage = CopyStage::Kept).count() > 0 {
+        if unbegun.map(|snapshot| snapshot.stage = CopyStage::Kept).count() > 0 {
             record.data.removed.clear();
         }
     }
@@ -97,25 +99,31 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
 /// Turns quarantined versions into open attempts (changes that are begun but not verified), and
 /// resets the counts of interruptions.
 ///
-/// After a failed rollback the containers of the bad target may still run. The attempt makes the next
-/// run verify them instead of taking them for the current release.
+/// After a failed rollback the containers of the bad target may still run. The attempt makes the
+/// next run verify them instead of taking them for the current release.
 fn reopen_attempts(record: &mut Record) {
     for (project, services) in &record.quarantine {
         for (name, failed) in services {
-            let Some(last) = failed.last().filter(|entry| !entry.absent && entry.holds()) else {
+            // Skip a failed removal (`absent`), and a version that is deployed again because the
+            // old one has failed too (it no longer `holds`).
+            let Some(last_failure) = failed.last().filter(|entry| !entry.absent && entry.holds())
+            else {
                 continue;
             };
-            let known = record.projects.get(project).and_then(|past| past.services.get(name));
-            let before = known.map(|known| known.containers.clone()).unwrap_or_default();
-            let attempt = Attempt { goal: last.target.clone(), before, ..Attempt::default() };
+            let released = record.projects.get(project).and_then(|past| past.services.get(name));
+            let before = released.map(|released| released.containers.clone()).unwrap_or_default();
+            let attempt =
+                Attempt { goal: last_failure.target.clone(), before, ..Attempt::default() };
             let attempts = record.attempts.entry(project.clone()).or_default();
-            // The last attempt is the rollback or a later change, which knows its own containers.
-            let continues = attempts.get(name).is_some_and(|later| {
-                let is_rollback = known.is_some_and(|known| later.has_goal(known));
-                let has_failed_again = later.ended && later.has_goal(&last.target);
+            // An attempt may exist already. It is replaced if it is the rollback to the release, or
+            // a try of the failed version that has failed again. Any other attempt stays, since it
+            // knows its own containers.
+            let keeps_attempt = attempts.get(name).is_some_and(|later| {
+                let is_rollback = released.is_some_and(|released| later.has_goal(released));
+                let has_failed_again = later.ended && later.has_goal(&last_failure.target);
                 !is_rollback && !has_failed_again
             });
-            if !continues {
+            if !keeps_attempt {
                 attempts.insert(name.clone(), attempt);
             }
         }
@@ -137,6 +145,7 @@ pub fn rollback(
 ) -> Result<Release, Problem> {
     let (state, lock) = lock_service(config, service)?;
     let record = state.record(service)?;
+    // The same rollback, without data, has begun already. The record has its release by then.
     if begun_order(&record, to).is_some_and(|order| order.copies.is_empty()) {
         return Ok(Release::of(&record));
     }
@@ -149,6 +158,7 @@ pub fn rollback(
 /// The rollback to the release `to` that a killed run has begun, if there is one. A script that
 /// repeats its command then finishes that rollback instead of being refused.
 fn begun_order(record: &Record, to: Option<u64>) -> Option<&RollbackOrder> {
+    // An order without a hold only restores data, and is no rollback.
     let begun = record.order.as_ref().filter(|it| matches!(it.stage, OrderStage::Begun(_)));
     begun.filter(|order| order.hold.is_some() && to.is_none_or(|to| to == order.release))
 }
@@ -183,9 +193,10 @@ fn find_release(
         return Err(back_already(service, record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
-    // It was saved when that change began, unless the rest of the change became a new release.
-    let is_kept = releases.iter().any(|release| release.id == record.release);
-    let to = to.or_else(|| (is_kept && has_unreleased_attempt(record)).then_some(record.release));
+    // It was archived when that change began, unless the rest of the change became a new release.
+    let is_archived = releases.iter().any(|release| release.id == record.release);
+    let to =
+        to.or_else(|| (is_archived && has_unreleased_attempt(record)).then_some(record.release));
     if to == Some(record.release) && !record.projects.is_empty() {
         return Ok(Release::of(record));
     }
@@ -204,14 +215,16 @@ fn order_for(release: &Release, since: DateTime<Utc>) -> RollbackOrder {
     }
 }
 
-/// Stores an order in place of an earlier one. Archives the current release, so that it can come back.
+/// Stores an order in place of an earlier one. Archives the current release, so that it can come
+/// back.
 fn store_order(
     (state, lock): (&StateDir, &ServiceLock),
     record: Record,
     order: RollbackOrder,
 ) -> Result<(), Problem> {
-    let is_kept = releases::load(state, lock.service()).iter().any(|it| it.id == record.release);
-    if !is_kept && !record.projects.is_empty() {
+    let is_archived =
+        releases::load(state, lock.service()).iter().any(|it| it.id == record.release);
+    if !is_archived && !record.projects.is_empty() {
         releases::add(state, lock, &record, usize::MAX)?;
     }
     state.store(lock, &Record { order: Some(order), ..record })
@@ -237,7 +250,8 @@ fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
     Problem::setup(Cause::NoRelease, message, resolution)
 }
 
-/// Returns true if an attempt is not part of the current release: it failed or was interrupted.
+/// Returns true if an attempt (a change that has begun) aims at another version than the current
+/// release has. Such a change has failed or was interrupted.
 fn has_unreleased_attempt(record: &Record) -> bool {
     for (project, attempts) in &record.attempts {
         for (name, attempt) in attempts {
@@ -273,6 +287,7 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     )
 }
 
+/// The release `to`, or else the newest one before the current release.
 fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Option<&'r Release> {
     match to {
         Some(id) => releases.iter().find(|release| release.id == id),

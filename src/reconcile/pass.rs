@@ -84,6 +84,7 @@ pub fn plan(clients: &Clients<'_>, request: &PassRequest<'_>) -> Report {
     try_plan(clients, request).unwrap_or_else(|problem| stopped(request, with_repair_hint(problem)))
 }
 
+/// The report of a pass that a problem has ended before any run.
 fn stopped(request: &PassRequest<'_>, problem: Problem) -> Report {
     let services =
         request.services.iter().map(|s| ServiceReport::stopped(s.name.as_str(), problem.clone()));
@@ -117,6 +118,7 @@ pub fn plan_choice(
     Ok(preview(&Context::new(worktree, &compose), request, RunKind::PushPlan, None))
 }
 
+/// Plans each requested service, and reports them in the order of the request.
 fn preview(
     cx: &Context<'_>,
     request: &PassRequest<'_>,
@@ -124,13 +126,14 @@ fn preview(
     fetch_error: Option<Problem>,
 ) -> Report {
     let clients = cx.clients;
+    // Load the registries that have timed out in earlier passes.
     clients.remember_silence(silent_registries::load(&cx.state));
     let mut report = cx.report(fetch_error);
     cx.queue.set_pending(&request.services);
-    let mut pulled = BTreeSet::new();
+    let mut to_pull = BTreeSet::new();
     for service in parents_first(cx, &request.services) {
         let (preview, images) = run::preview(RunScope { kind, ..RunScope::preview(cx, service) });
-        pulled.extend(images);
+        to_pull.extend(images);
         let error = preview.error.map(with_repair_hint);
         report.services.push(ServiceReport { error, ..preview });
     }
@@ -140,22 +143,22 @@ fn preview(
     report.notes = cx.worktree.unowned_local_work_notes();
     report.notes.extend(unclaimed_stacks(cx).map(|problem| problem.to_string()));
     removed_services::preview(cx);
-    report.measure(clients, &pulled);
+    report.measure(clients, &to_pull);
     report
 }
 
 /// Puts each service after its *parents*, the services with a container whose namespaces or volumes
 /// it shares. Its preview then knows which of those containers will be replaced.
 fn parents_first<'s>(cx: &Context<'_>, services: &[&'s Service]) -> Vec<&'s Service> {
-    let mut left = services.to_vec();
+    let mut remaining = services.to_vec();
     let mut ordered = Vec::new();
-    while !left.is_empty() {
-        let ready = left.iter().position(|service| {
+    while !remaining.is_empty() {
+        let ready = remaining.iter().position(|service| {
             let parents = cx.pending_parents(service.name.as_str());
-            !parents.iter().any(|parent| left.iter().any(|it| it.name.as_str() == parent))
+            !parents.iter().any(|parent| remaining.iter().any(|it| it.name.as_str() == parent))
         });
         // If the remaining services wait for each other in a cycle, the first one begins.
-        ordered.push(left.remove(ready.unwrap_or(0)));
+        ordered.push(remaining.remove(ready.unwrap_or(0)));
     }
     ordered
 }
@@ -163,6 +166,7 @@ fn parents_first<'s>(cx: &Context<'_>, services: &[&'s Service]) -> Vec<&'s Serv
 /// Mentions the new stack folders that no service has. Call it after the services have resolved.
 fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
     let ownership = cx.worktree.ownership();
+    // No service has the empty name, so `others` lists every service that uses the file.
     let is_used =
         |file: &Path| !ownership.others("", &cx.git.base().join(file).to_string_lossy()).is_empty();
     unclaimed(&cx.folders().preview().ok()?, cx.config, cx.clients.clock.now(), &is_used)
@@ -198,10 +202,12 @@ pub fn with_preview_context<T>(
         Ok(fetched) => (fetched, None),
         Err(problem) => (None, Some(with_repair_hint(problem))),
     };
+    // The wanted commit is the one just fetched. Without one, it is the tip of the branch at the
+    // last fetch, or else the commit that is checked out.
     let reader = fetched.as_ref().map_or(&git, |fetched| &fetched.git);
     let position = target::position(config, reader)?;
-    let last = position.upstream.as_ref().unwrap_or(&position.head);
-    let wanted = fetched.as_ref().map_or(last, |fetched| &fetched.target);
+    let last_known = position.upstream.as_ref().unwrap_or(&position.head);
+    let wanted = fetched.as_ref().map_or(last_known, |fetched| &fetched.target);
     let choice = target::choose(config, &state, reader, &position, wanted.clone(), None)?;
     let compose = clients.compose()?;
     let worktree = Worktree::new(clients, config, &state, reader, None, &choice);

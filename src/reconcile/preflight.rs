@@ -52,6 +52,7 @@ impl Preflight<'_> {
                 blocked.insert(candidate.key, problem);
             }
         }
+        // An existing container that is only started needs nothing but the sources of its mounts.
         for action in self.actions.iter().filter(|action| action.starts_again()) {
             blocked.extend(vanished::check_start(self, action)?.map(|found| (action.key(), found)));
         }
@@ -117,6 +118,7 @@ impl Preflight<'_> {
     /// When the engine does not answer.
     pub fn providers(&self) -> Result<Vec<(String, bool)>, Problem> {
         let mut providers = Vec::new();
+        // Other services are known only if `among` has supplied the pass.
         let Some((cx, own)) = self.among else { return Ok(providers) };
         for candidate in self.candidates() {
             for resource in self.missing_resources(&candidate)? {

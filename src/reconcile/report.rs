@@ -80,11 +80,12 @@ pub struct ServiceReport {
     pub failed_builds: Vec<Action>,
     /// Changed compose services that are not good and are left as they are, with the explanation.
     pub undecided: BTreeMap<ServiceKey, String>,
-    /// Compose services whose image a person has to build, although their action has another reason.
+    /// Compose services whose image a person has to build, although their action has another
+    /// reason.
     pub unbuilt: BTreeMap<ServiceKey, String>,
     /// Compose services whose change waits, although their action has another reason.
     pub still_deferred: BTreeMap<ServiceKey, String>,
-    /// The order of each change that was meant to start first.
+    /// For each change that was meant to start its new containers first, whether it does.
     pub orders: BTreeMap<ServiceKey, Order>,
     /// The beginning of the downtime of each compose service, where the run has seen it.
     pub outages: BTreeMap<ServiceKey, Outage>,
@@ -139,7 +140,8 @@ pub struct Baseline {
     pub(crate) left_by_order: BTreeMap<ServiceKey, String>,
     /// The commit of the release before; empty before the first.
     pub from: String,
-    /// The commit that was worked towards.
+    /// The commit that was worked towards; empty if the run failed before it noted its starting
+    /// point.
     pub commit: String,
     /// Paths of the repository that the service uses.
     pub used: BTreeSet<String>,
@@ -149,10 +151,11 @@ pub struct Baseline {
     pub edited: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
-    /// Compose services of which more containers are declared than before, or that a restore has undone.
+    /// Compose services of which more containers are declared than before, or that a restore has
+    /// undone.
     pub grown: BTreeSet<ServiceKey>,
-    /// The compose services that may still have the container of a change that failed at another commit, each
-    /// with the id of that image.
+    /// The compose services that may still have the container of a change that failed at another
+    /// commit, each with the id of that image.
     pub left_by_failure: BTreeMap<ServiceKey, String>,
 }
 
@@ -206,9 +209,11 @@ impl Remarks {
 /// What a run has to say about the changes that wait for a person. It is free of secrets.
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
+    /// The request to accept refused changes.
     pub consent: Option<ConsentRequest>,
     /// Names the commit whose consent the run has used.
     pub accepted_by: Option<String>,
+    /// News about a wait that goes on. `told_by` is set if another event says the same.
     pub asides: Vec<Aside>,
 }
 
@@ -259,9 +264,12 @@ impl ServiceReport {
         Some(Lasting { findings, ..self.first_problem()? })
     }
 
+    /// The most urgent problem: an error, then a change that was left unverified, then a refusal,
+    /// then an image that is too new.
     fn first_problem(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_turn()) {
+            // `undone` tells the rollbacks of two commits apart, so that both are announced.
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
             return Some(Lasting { undone, ..Lasting::of(problem, result) });
         }
@@ -278,6 +286,7 @@ impl ServiceReport {
         if self.awaits_turn() {
             return None;
         }
+        // List the changes that cannot go on without a person.
         let mut stuck = Vec::new();
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
             stuck.push(format!("{}: {}", action.compose_service, action.detail));
@@ -290,6 +299,8 @@ impl ServiceReport {
             let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
             return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
         }
+        // If a mount has a new source, the advice warns that accepting would start without the
+        // data.
         let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
         let mut advice = match self.actions.iter().any(|action| action.gist == moves_mount) {
             true => {
@@ -381,6 +392,8 @@ impl ServiceReport {
 
     /// Returns true if the result and the actions do not say enough without the notes.
     pub(crate) fn needs_explanation(&self) -> bool {
+        // These warnings say that the stack does not get what its files seem to give it, such as a
+        // secret that is still encrypted. They count only if the run has tried a change.
         let is_misread = |it: &Problem| {
             matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference | Cause::KeyIgnored)
         };

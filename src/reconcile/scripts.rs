@@ -65,7 +65,8 @@ impl<'a> Scripts<'a> {
         }
     }
 
-    /// The problem of a service that has scripts although `contained` forbids them.
+    /// The problem of a service that has scripts although the setting `contained`, which limits its
+    /// access to the host, forbids them.
     fn forbidden(&self) -> Option<Problem> {
         let scripts = [&self.service.pre_script, &self.service.clean_script];
         let path =
@@ -126,6 +127,8 @@ impl<'a> Scripts<'a> {
         env
     }
 
+    /// Runs the script at `path`. `key` is the name of its setting, such as `pre_script`. A failure
+    /// carries the last lines of the script's output.
     fn run(
         &self,
         key: &str,
@@ -241,9 +244,12 @@ fn new_images(actions: &[Action], observed: &Observed) -> String {
         let reference = action.image.declared.as_ref().filter(|_| action.makes())?;
         let image = observed.image_of(&action.key(), reference)?;
         let name = Reference::parse(reference).ok()?.named()?.familiar_name();
+        // Choose a digest that the local image has under this name. The one that the registry has
+        // reported for the tag (`meant`) is preferred.
         let mut digests = image.meant.iter().chain(&image.digests);
         let digest = digests
             .find(|it| image.digests.contains(*it) && it.split('@').next() == Some(&name))?;
+        // An image that is running already, or that is built on this host, gets no line.
         (image.local_id != action.image.running && image.build.is_none())
             .then(|| format!("{} {} {digest}\n", action.project, action.compose_service))
     };

@@ -48,6 +48,7 @@ pub fn delete_unused(data: &mut DataRecord) -> bool {
             copy.inode.is_none()
                 || folders::inode(&copy.path).is_none_or(|it| Some(it) == copy.inode)
         };
+        // In a container, renew may not see the folder. The entry then stays for a run that does.
         if copy.stage != CopyStage::Unused || !container::sees(&copy.path) {
             return true;
         }

@@ -68,10 +68,11 @@ pub fn take_over(
     desired: &Desired,
     record: &mut Record,
 ) -> Result<(), Problem> {
+    // The target does not resolve, so there is nothing to compare the containers with.
     if stacks.fallen_back.is_some() {
         return Ok(());
     }
-    let is_first = record.projects.is_empty();
+    let is_first_record = record.projects.is_empty();
     let mut joins = Joins::new(cx.clients, desired, BTreeSet::new());
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
         // A rollback by hand goes back to the former name of this project. The containers under the
@@ -79,6 +80,7 @@ pub fn take_over(
         if record.hold.is_some() && stacks.renamed.iter().any(|it| it.to == stack.project()) {
             continue;
         }
+        // Find the containers to adopt, and then the commits that they may come from.
         let found = find_unrecorded(cx, stack, record, &mut joins)?;
         let all_unrecorded = later_additions::staying(cx, record, (stack, desired), found)?;
         if all_unrecorded.is_empty() {
@@ -98,6 +100,7 @@ pub fn take_over(
         };
         takeover.search_history(&all_unrecorded)?;
         let project = stack.project();
+        // Record each compose service, from an earlier record if there is one.
         for unrecorded in &all_unrecorded {
             let found = match last_record(cx, service.name.as_str(), project, unrecorded) {
                 Some(known) => Some(known),
@@ -108,12 +111,14 @@ pub fn take_over(
                 past.services.insert(unrecorded.name.clone(), found);
             }
         }
+        // Record the networks and volumes of the stack (its topology). What a service adopts first
+        // becomes its release 1.
         let origin = takeover.stack_origin();
         let past = record.projects.entry(project.to_owned()).or_default();
         for (name, hash) in &origin.declared.topology {
             past.topology.entry(name.clone()).or_insert_with(|| hash.clone());
         }
-        if is_first {
+        if is_first_record {
             record.commit.clone_from(&origin.commit);
             record.paths.extend(stacks.paths());
             (record.release, record.newest_release) = (1, 1);
@@ -135,6 +140,8 @@ fn find_unrecorded(
     let Some(first) = unknown.next() else { return Ok(Vec::new()) };
     let engine = cx.clients.engine()?;
     let mut all = engine.containers(project)?;
+    // Leave out containers that never started, that have a temporary name, or that renew has
+    // stopped because their compose service left git.
     let has_run = [State::Running, State::Restarting, State::Paused, State::Exited];
     all.retain(|c| has_run.contains(&c.state) && !is_temporary(&c.name));
     all.retain(|c| !is_stopped_orphan(&cx.state, c));
@@ -147,17 +154,19 @@ fn find_unrecorded(
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
         // If only the version of compose makes the hash useless, the full settings of the container
-        // are read, to be compared instead.
-        let is_telling = stack.may_hash_otherwise(container)
+        // are read (`shown`), to be compared instead.
+        let can_compare_settings = stack.may_hash_otherwise(container)
             && !container.compose_version().starts_with("1.")
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
             && model.service(name).is_some_and(is_comparable);
-        let shown = if is_telling { Shown::read(engine, container)? } else { None };
+        let shown = if can_compare_settings { Shown::read(engine, container)? } else { None };
         all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers, shown });
     }
     Ok(all_unrecorded)
 }
 
+/// Returns true if renew has deployed a compose service, has tried to, or holds back its first
+/// start.
 fn is_known(record: &Record, project: &str, name: &str) -> bool {
     let key = ServiceKey::new(project, name);
     record.service(&key).is_some()
@@ -217,6 +226,8 @@ impl StackTakeover<'_> {
         if self.unmoved.0.is_empty() && self.explains_all(all_unrecorded) {
             return Ok(());
         }
+        // Try the commits that were checked out: before this pass, at present, and at the first
+        // run.
         let position = cx.worktree.position();
         let first = commits::first_head(&cx.state).filter(|id| id != target);
         let first = first.map_or(Ok(None), |id| cx.git.commit(&id))?;
@@ -231,17 +242,18 @@ impl StackTakeover<'_> {
         // More candidates help only if some container can confirm one, by its hash or its settings.
         let can_tell =
             |it: &Unrecorded| it.shown.is_some() || it.incomparable_reason(stack, top).is_none();
-        let is_telling = all_unrecorded.iter().any(can_tell);
-        if !is_telling && self.knows_files_on_disk() {
+        let can_confirm = all_unrecorded.iter().any(can_tell);
+        if !can_confirm && self.knows_files_on_disk() {
             return Ok(());
         }
+        // Try the last commits that changed a file of the stack, until both goals are met.
         let n_checked_out = self.others.len();
         let (read, listed) = (&stack.resolved.tracked, stack.spec.files.iter());
         let listed = listed.map(|file| file.to_string_lossy().into_owned());
         let files: BTreeSet<String> =
             listed.chain(read.keys().chain(self.files_behind()).cloned()).collect();
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
-            if self.knows_files_on_disk() && (!is_telling || self.explains_all(all_unrecorded)) {
+            if self.knows_files_on_disk() && (!can_confirm || self.explains_all(all_unrecorded)) {
                 break;
             }
             if tried.insert(commit.id.clone()) {
@@ -250,7 +262,7 @@ impl StackTakeover<'_> {
         }
         // Neither the containers nor the working tree confirm a commit from the history, so only
         // the commits that were checked out remain.
-        if !is_telling && self.on_disk.is_none() {
+        if !can_confirm && self.on_disk.is_none() {
             self.others.truncate(n_checked_out);
         }
         Ok(())
@@ -295,6 +307,7 @@ impl StackTakeover<'_> {
     /// Adds the stack at a commit as a candidate, unless the commit may not be deployed.
     fn add(&mut self, commit: &Commit, all_unrecorded: &[Unrecorded]) -> Result<(), Problem> {
         let cx = self.cx;
+        // Where commits must be signed, only a commit that a sync would accept is given to compose.
         let is_trusted = cx.trusts_tree() || may_deploy(cx.config, cx.git, commit, None).is_ok();
         if !is_trusted {
             return Ok(());
@@ -322,7 +335,8 @@ impl StackTakeover<'_> {
         older.or(checked_out).unwrap_or(&self.target)
     }
 
-    /// Returns true if files that define the stack stay behind the target, as for a change that waits.
+    /// Returns true if files that define the stack stay behind the target, as for a change that
+    /// waits.
     fn has_older_files(&self) -> bool {
         self.unmoved.touches_any(&self.target.stack.resolved.tracked)
     }
@@ -337,25 +351,30 @@ impl StackTakeover<'_> {
     /// Builds the record of an unrecorded compose service.
     fn record_of(&self, unrecorded: &Unrecorded) -> Result<Option<ServiceRecord>, Problem> {
         let top = self.cx.git.top();
-        let made = self.origin_of(unrecorded);
-        let (origin, note) = match (made, unrecorded.incomparable_reason(&self.target.stack, top)) {
-            (Some(origin), _) => (origin, String::new()),
-            (None, Some(why)) => {
-                let candidates = [self.stack_origin(), &self.target].into_iter();
-                let mut candidates = candidates.chain(&self.others);
-                match candidates.find(|origin| resembles(origin, unrecorded)) {
-                    Some(origin) => (origin, format!("not compared with git: {why}")),
-                    None => return self.unlike(unrecorded),
+        // A matching hash settles the origin. If the hash cannot be compared, a resemblance is
+        // enough. If it can be compared and matches nothing, the containers are unlike git.
+        let by_hash = self.origin_of(unrecorded);
+        let (origin, note) =
+            match (by_hash, unrecorded.incomparable_reason(&self.target.stack, top)) {
+                (Some(origin), _) => (origin, String::new()),
+                (None, Some(why)) => {
+                    let candidates = [self.stack_origin(), &self.target].into_iter();
+                    let mut candidates = candidates.chain(&self.others);
+                    match candidates.find(|origin| resembles(origin, unrecorded)) {
+                        Some(origin) => (origin, format!("not compared with git: {why}")),
+                        None => return self.unlike(unrecorded),
+                    }
                 }
-            }
-            (None, None) => return self.unlike(unrecorded),
-        };
+                (None, None) => return self.unlike(unrecorded),
+            };
         let Some(mut record) = self.as_declared(origin, unrecorded)? else { return Ok(None) };
-        if made.is_none() {
+        // A resemblance does not cover networks, so note the declared ones that the containers
+        // lack.
+        if by_hash.is_none() {
             record.apart = networks::apart(&record.definition, unrecorded.containers.iter());
         }
-        // The containers do not mount the files that renew has decrypted, as after compose by hand.
-        // The record gets the mounts that they really have.
+        // The containers may not mount the files that renew has decrypted (`opened`), as after
+        // compose by hand. The record then gets the mounts that they really have.
         if !opened::are_mounted(&record.definition, unrecorded.mounts()) {
             opened::take_from_mounts(&mut record.definition, unrecorded.mounts());
             record.definition_sha256 = sha256(&record.definition.to_string());
@@ -379,29 +398,30 @@ impl StackTakeover<'_> {
             let declared = tree.declared.services.get(name)?;
             declared_record(&tree.stack, name, declared, None, &Unmoved::default())
         });
-        let none = Unmoved::default();
+        let nothing_unmoved = Unmoved::default();
         // A container created in another directory mounts nothing of this working tree.
         let is_here = unrecorded.was_created_in(&self.target.stack.folder(self.cx.git.top()));
-        let unmoved = if is_target && is_here { &self.unmoved } else { &none };
-        let made = declared_record(&origin.stack, name, declared, before.as_ref(), unmoved);
-        let Some(made) = made else { return Ok(None) };
+        let unmoved = if is_target && is_here { &self.unmoved } else { &nothing_unmoved };
+        let entry = declared_record(&origin.stack, name, declared, before.as_ref(), unmoved);
+        let Some(entry) = entry else { return Ok(None) };
         let engine = self.cx.clients.engine()?;
         let first = &unrecorded.first;
         let digests = match Reference::parse(&first.image_id.0) {
             Ok(id) => engine.image(&id)?.map(|image| image.repo_digests).unwrap_or_default(),
             Err(_) => Vec::new(),
         };
+        // If mounted files are unmoved, the record names the older commit that has them.
         let of_tree = in_tree.filter(|_| is_target && unmoved.touches_any(&declared.files));
         let commit = of_tree.map_or(&origin.commit, |tree| &tree.commit);
         Ok(Some(ServiceRecord {
-            image: if first.image_ref.is_empty() { made.image } else { first.image_ref.clone() },
+            image: if first.image_ref.is_empty() { entry.image } else { first.image_ref.clone() },
             image_id: first.image_id.0.clone(),
             image_digests: digests.into_iter().collect(),
-            commit: if made.files.is_empty() { String::new() } else { commit.clone() },
+            commit: if entry.files.is_empty() { String::new() } else { commit.clone() },
             completed: declared.lifetime == Lifetime::OneShot && first.has_succeeded(),
             containers: unrecorded.containers.iter().map(|c| c.id.0.clone()).collect(),
             labels: unrecorded.containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
-            ..made
+            ..entry
         }))
     }
 
@@ -413,6 +433,7 @@ impl StackTakeover<'_> {
     fn unlike(&self, unrecorded: &Unrecorded) -> Result<Option<ServiceRecord>, Problem> {
         let Some(record) = self.as_declared(&self.target, unrecorded)? else { return Ok(None) };
         let stack = &self.target.stack;
+        // Describe for the user in which settings the containers differ from git.
         let definition = definition_from_labels(self.cx, stack, unrecorded);
         let keys = match &definition {
             Some(definition) => difference(definition, &record.definition),

@@ -119,7 +119,8 @@ impl Watch {
     }
 
     /// Watches verified containers until all have been well for `time`, or one fails. If none has a
-    /// health check, the second for which they were verified is part of `time`.
+    /// health check, they have already run for a second (`STEADY`) during verification, and that
+    /// second counts towards `time`.
     ///
     /// # Errors
     /// Fails if the engine does not answer, or renew is asked to stop.
@@ -222,6 +223,7 @@ impl Inspector {
         period: Period,
     ) -> Result<Option<Verdict>, Problem> {
         let name = &subject.setting.key.service;
+        // `is_none` means that it is declared with zero replicas, and so needs no container.
         if subject.containers.is_empty() && !subject.is_none {
             let message = format!("{name} has no container after the change");
             return Ok(Some(bad(
@@ -230,7 +232,7 @@ impl Inspector {
                 "look at compose's output in the log",
             )));
         }
-        let mut all = Some(Verdict::Good);
+        let mut combined = Some(Verdict::Good);
         for id in &subject.containers {
             let inspected = clients.engine()?.inspect(id)?;
             let Some(mut inspected) = inspected.filter(|one| one.state != State::Removing) else {
@@ -246,10 +248,10 @@ impl Inspector {
             match self.check_container(clients, subject, &inspected, period)? {
                 Some(Verdict::Good) => {}
                 bad @ Some(Verdict::Bad(_)) => return Ok(bad),
-                other => all = all.and(other),
+                other => combined = combined.and(other),
             }
         }
-        Ok(all)
+        Ok(combined)
     }
 
     /// Judges one inspection of a container. Returns `None` if another poll is needed.
@@ -261,20 +263,24 @@ impl Inspector {
         period: Period,
     ) -> Result<Option<Verdict>, Problem> {
         let name = &subject.setting.key.service;
+        // The container was never started, or the engine reports an error from its start.
         if !seen.has_process() && (seen.started_at.is_none() || !seen.error.is_empty()) {
             return Ok(Some(not_started(name, seen)));
         }
+        // Step 1: compare the inspection with the earlier ones.
         let track = self.tracks.entry(seen.id.clone());
         let track = track.or_insert_with(|| Track::new(clients, subject, seen, period));
         // This comes before the poll, which overwrites the start time that the track remembers.
         let began = track.start_of_judged_run(seen);
         let polled = clients.clock.now();
         let (sign, time) = track.poll(clients, subject, seen)?;
+        // Step 2: look for an excuse. `inquiry` remembers the earlier polls of the neighbours, and
+        // says when the next is due.
         let asked = clients.clock.monotonic();
         let is_due = track.inquiry.is_due(asked);
-        // A container that waits for its restart is not judged in two cases: the engine's first
-        // delays are too short to be worth a start by renew, and the neighbours are asked only when
-        // their next poll is due.
+        // A container that waits for its restart (`BackingOff`) is not judged in two cases. One is
+        // that it has time left and few restarts, since the engine's first delays are too short to
+        // be worth a start by renew. The other is that no poll of the neighbours is due.
         let is_brief = time == Time::Left && seen.restart_count <= RESTARTS_MAX;
         if sign == Sign::BackingOff && (is_brief || !is_due) {
             return Ok(None);
@@ -301,6 +307,8 @@ impl Inspector {
             }
             _ => {}
         }
+        // Step 3: turn the ruling into a verdict. `Leave` means that there is no evidence either
+        // way, and that waiting would bring none.
         Ok(match (judge(period, sign, excuse, time), sign) {
             (Ruling::Good, _) => Some(Verdict::Good),
             (Ruling::Wait, _) => None,

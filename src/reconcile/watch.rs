@@ -19,10 +19,11 @@ use crate::reconcile::report::{Outcome, Report, ServiceReport};
 use crate::state::StateDir;
 use crate::state::images::engine_folder;
 
-/// The time between two polls of a service that has an unhealthy container, or an open problem of that kind.
+/// The time between two polls of a service that has an unhealthy container, or an open problem of
+/// that kind.
 const POLL_EVERY: Duration = Duration::from_secs(60);
 
-/// Looks at the health checks of all services. Returns the time until the next poll, if one is needed.
+/// Polls the health checks of all services. Returns the time until the next poll, if one is needed.
 pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
     poll(clients, config, &Vec::from_iter(config.here()))
 }
@@ -33,6 +34,7 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
     let open = events::own_problems(config);
     let is_suspect = |run: &&ServiceReport| {
         let is_open = open.iter().any(|it| it.concern == Concern::of_health(&run.name));
+        // A run has no `remarks` if it ended before it observed the containers.
         match &run.remarks {
             Some(remarks) => remarks.has_unhealthy || is_open,
             None => has_failed_blindly(config, run),
@@ -52,13 +54,17 @@ pub(super) fn disks(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !state.root().exists() || state.check().is_err() {
         return;
     }
+    // A run with `remarks` has observed containers, so the engine answers.
     let has_engine = report.services.iter().any(|run| run.remarks.is_some());
-    let known = engine_folder::load(&state);
-    let is_needed = known.is_none() && config.disk_floor_bytes > 0 && has_engine;
+    let stored_folder = engine_folder::load(&state);
+    let is_needed = stored_folder.is_none() && config.disk_floor_bytes > 0 && has_engine;
+    // Ask the engine only if the folder is needed and unknown. Otherwise use an answer that it has
+    // given anyway, in case the folder has moved.
     let info = if is_needed { clients.info() } else { clients.known_info() };
-    let named = info.map(|info| info.image_folder()).filter(|it| Some(it) != known.as_ref());
-    named.iter().for_each(|folder| engine_folder::save(&state, folder));
-    events::publish_disks(config, clients.clock.now(), named.or(known).as_deref());
+    let new_folder =
+        info.map(|info| info.image_folder()).filter(|it| Some(it) != stored_folder.as_ref());
+    new_folder.iter().for_each(|folder| engine_folder::save(&state, folder));
+    events::publish_disks(config, clients.clock.now(), new_folder.or(stored_folder).as_deref());
 }
 
 /// Returns true if a run that has observed no containers may have missed an unhealthy one: its

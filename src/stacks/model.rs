@@ -49,7 +49,8 @@ pub const STOP_GRACE: Duration = Duration::from_secs(10);
 pub(crate) const NOT_DEFINITION: &[&str] =
     &["image", "build", "pull_policy", "depends_on", "profiles", "scale", "develop"];
 
-/// The top-level sections whose entries are part of the definition of a service that refers to them.
+/// The top-level sections whose entries are part of the definition of a service that refers to
+/// them.
 pub(crate) const SECTIONS: [&str; 5] = ["networks", "volumes", "configs", "secrets", "models"];
 
 /// A resolved model of one stack.
@@ -118,7 +119,8 @@ impl<'m> Model<'m> {
         external.map(|key| self.real_name(section, &key)).collect()
     }
 
-    /// SHA-256 of each top-level network and volume that is not external.
+    /// SHA-256 of each top-level network and volume that is not external, by keys such as `network
+    /// default` and `volume data`.
     pub fn topology(&self) -> BTreeMap<String, String> {
         let mut hashes = BTreeMap::new();
         for (section, word) in [("networks", "network"), ("volumes", "volume")] {
@@ -131,8 +133,9 @@ impl<'m> Model<'m> {
         hashes
     }
 
-    /// The dependencies of each service. Compose adds the services that share their namespaces or
-    /// volumes, but not those referred to by container name, so these are added here.
+    /// The dependencies of each service. For `network_mode: service:vpn` and the like, compose adds
+    /// `vpn` to `depends_on` itself. It does not for `container:NAME`, so the service that owns
+    /// such a container is added here.
     pub fn depends_on(&self) -> Dependencies {
         let mut all = Dependencies::new();
         for (name, service) in self.services() {
@@ -172,8 +175,9 @@ impl<'m> Model<'m> {
         Some(name)
     }
 
-    /// Describes one service for the planner. `sources` maps mounted paths to git object ids.
-    /// Symbolic links in bind sources are left for the caller to resolve.
+    /// Describes one service for the planner. `sources` maps mounted paths to git object ids, and
+    /// `top` is the root of the working tree. Symbolic links in bind sources are left for the
+    /// caller to resolve.
     pub fn desired(
         &self,
         name: &str,
@@ -216,6 +220,8 @@ impl<'m> Model<'m> {
     pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
         let of_hooks = hooks::pre_start(service).iter().filter_map(|hook| hook["image"].as_str());
         let mounted = self.mounted_images(service).into_iter();
+        // A source that differs from its image names a service, whose image is built and not
+        // pulled.
         let pulled = mounted.filter(|(source, image)| source == image).map(|(source, _)| source);
         let own = self.image(name, service);
         of_hooks.chain(pulled).filter(|image| *image != own).map(str::to_owned).collect()
@@ -243,6 +249,7 @@ impl<'m> Model<'m> {
     /// The definition of a service with everything it refers to, keys in order.
     pub fn definition(&self, service: &Value) -> Value {
         let mut own = service.as_object().cloned().unwrap_or_default();
+        // Of the `x-` keys only one of renew's counts, which has the ids of the mounted images.
         own.retain(|key, _| {
             !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-")
                 || key == ServiceRecord::MOUNTED_IMAGES
@@ -301,9 +308,9 @@ impl<'m> Model<'m> {
             .unwrap_or("no");
         let restarted = matches!(policy, "always" | "unless-stopped" | "any");
         let disabled = service["healthcheck"]["disable"] == json!(true);
-        let checked = service["healthcheck"].is_object() && !disabled;
-        let answers = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
-        if awaited || !(restarted || checked || answers) {
+        let has_check = service["healthcheck"].is_object() && !disabled;
+        let has_ports = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
+        if awaited || !(restarted || has_check || has_ports) {
             Lifetime::OneShot
         } else {
             Lifetime::Lasting
@@ -322,6 +329,7 @@ impl<'m> Model<'m> {
 pub fn restart_policy(service: &Value) -> (String, u64) {
     let (deployed, short) = (&service["deploy"]["restart_policy"], service["restart"].as_str());
     let short = short.unwrap_or_default();
+    // `deploy.restart_policy` wins over `restart`, which may be written `on-failure:3`.
     let (name, tries) = match short.split_once(':') {
         _ if deployed.is_object() => {
             (deployed["condition"].as_str().unwrap_or_default(), deployed["max_attempts"].as_u64())
@@ -356,6 +364,7 @@ pub fn difference(before: &Value, after: &Value) -> String {
     }
 }
 
+/// Collects the dotted paths at which two values differ, down to a depth of three keys.
 fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut BTreeSet<String>) {
     match (before, after) {
         _ if before == after => {}

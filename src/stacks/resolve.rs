@@ -145,7 +145,6 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// A resolver for another commit.
     pub(crate) fn of_commit<'c>(&'c self, commit: &'c Commit) -> Resolver<'c> {
         let revision = Revision { commit, listing: None, ..self.revision };
         let resolver = Resolver::new(
@@ -167,12 +166,10 @@ impl<'a> Resolver<'a> {
         self.git
     }
 
-    /// The services of the configuration.
     pub(crate) fn all_services(&self) -> &'a [Service] {
         self.revision.services
     }
 
-    /// The tree object of the commit.
     pub(crate) fn tree(&self) -> &str {
         &self.revision.commit.tree
     }
@@ -259,8 +256,10 @@ impl<'a> Resolver<'a> {
         let (key, tree) = (self.key(spec, env), &self.revision.commit.tree);
         let copy = env.copy_below(&self.temp)?;
         let scope = self.scope(export, spec, copy.as_ref())?;
+        // Export the stack's files. A detour points variables such as `PWD` at the export.
         let (detour, scanned) = self.prepare_inputs(export, spec, &scope)?;
         let (compose_version, output, opened) = self.watched_config(export, &detour.scope)?;
+        // Refuse a read through a link out of the tree. Retry if the export lacked a file.
         let message = output.as_ref().err().map_or("", |problem| problem.message.as_str());
         if let Some(problem) = export.links().escape_problem(&opened.escaping, message) {
             return Err(problem);
@@ -268,6 +267,7 @@ impl<'a> Resolver<'a> {
         if export.write_missing_files(self.git, message)? {
             return self.resolve_in(export, spec, env, now);
         }
+        // Collect the texts of the stack's files first: an error of compose may quote secrets.
         let named = self.named_files(export, spec, env, &opened, &scanned);
         export.provide(self.git, &Vec::from_iter(named.iter().cloned()))?;
         let texts = self.env_texts(export, spec, env, &opened, &named);
@@ -278,6 +278,7 @@ impl<'a> Resolver<'a> {
                 with_all_required(problem, self.compose, &detour.scope, &self.temp, &is_safe);
             failure::explain(problem, export, env, copy.as_ref(), &opened, &texts)
         })?;
+        // Parse the model, and refuse a stack that renew cannot deploy.
         let (model, more) = self.read_model(export, &detour, &detour.scope, &text)?;
         let view = Model::new(&model);
         refuse_providers(view)?;
@@ -287,6 +288,7 @@ impl<'a> Resolver<'a> {
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let recipes = recipe::of_model(self.git, export, view)?;
+        // Mounted paths and build inputs count for the cache with everything below them.
         let mut whole = mounted.all.clone();
         whole.extend(recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
         let services = self.services(&detour.scope, &model)?;
@@ -366,8 +368,7 @@ impl<'a> Resolver<'a> {
         UnsetSearch { compose, scope, temp, resolve, model, texts }.uses(unset)
     }
 
-    /// Parses compose's output and adds the values of variables, both with the paths of the host.
-    /// Also returns further warnings.
+    /// Parses and completes compose's output, with the host's paths. Returns new warnings too.
     fn read_model(
         &self,
         export: &Export,
@@ -384,8 +385,7 @@ impl<'a> Resolver<'a> {
         Ok((model, warnings))
     }
 
-    /// Finds and checks the paths of the commit that containers get. Also returns those with files
-    /// in large file storage.
+    /// Checks and returns the commit's mounted paths, and those of them that have Git LFS files.
     fn prepare_mounts(
         &self,
         export: &Export,

@@ -42,6 +42,8 @@ pub(super) fn create<'n>(
     let mut complaints = Complaints::new();
     let planned = work.to_create();
     let units = units(work, wanted.keys().copied());
+    // If one compose service takes over something from another, such as a port, the two go in
+    // separate rounds.
     for round in rounds(units, work.apply.turns, work.stack.project()) {
         let mut batches: BTreeMap<_, Vec<Unit<'n>>> = BTreeMap::new();
         for unit in round {
@@ -88,6 +90,8 @@ fn create_each<'n>(
 ) -> Result<(), Problem> {
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     for unit in units {
+        // A unit is complete if the failed call has created all its containers as planned, and
+        // started them.
         let is_complete = unit.iter().all(|name| {
             let Some((action, existing)) = wanted.get(name) else { return true };
             let own = containers_of(&containers, name);
@@ -103,6 +107,7 @@ fn create_each<'n>(
     Ok(())
 }
 
+/// The treatment of the old containers of a unit. All members have the same, so the first decides.
 fn existing_for(unit: &[&str], wanted: &Wanted<'_, '_>) -> Existing {
     let first = unit.first().and_then(|name| wanted.get(*name));
     first.map_or(Existing::Replace, |(_, existing)| *existing)

@@ -25,9 +25,9 @@ pub fn start_stopped(
     state: &StateDir,
     service: &Service,
 ) -> Result<(), Problem> {
-    let (engine, record) = (clients.engine()?, state.record_text(service.name.as_str())?);
-    let known = state.record(service.name.as_str());
-    let completed: Vec<_> = known
+    let (engine, record_text) = (clients.engine()?, state.record_text(service.name.as_str())?);
+    let parsed_record = state.record(service.name.as_str());
+    let completed: Vec<_> = parsed_record
         .iter()
         .flat_map(Record::services)
         .filter(|it| it.1.completed)
@@ -35,18 +35,25 @@ pub fn start_stopped(
         .collect();
     for container in engine.all_compose_containers()? {
         let policy = service.for_compose_service(&container.compose_service);
+        // An exited container is started if all of this holds:
+        //
+        // - renew may heal it, it is no orphan that renew has stopped, and the record has its id.
+        // - It is not a one-shot that is done, by the record or by its exit and settings.
+        // - `heal` covers every stop, or the container is known not to have been stopped on
+        //   purpose.
+        // - No other tool keeps it stopped, and no source of its mounts has vanished.
         if container.state == State::Exited
             && policy.mode == Mode::Apply
             && policy.planner.heal != Heal::Nothing
             && !is_stopped_orphan(state, &container)
-            && record.contains(container.id.as_str())
+            && record_text.contains(container.id.as_str())
             && let Some(stopped) = engine.inspect(&container.id)?
             && !completed.contains(&container.key())
             && (!stopped.has_succeeded()
                 || stopped.healthcheck.is_some()
                 || stopped.is_due_for_restart())
             && (policy.planner.heal == Heal::All
-                || known
+                || parsed_record
                     .as_ref()
                     .is_ok_and(|it| was_stopped(clients, &stopped, &it.stopped) == Ok(false)))
             && suspended_by(clients, &stopped, &BTreeMap::new())?.is_none()
@@ -60,7 +67,8 @@ pub fn start_stopped(
 }
 
 /// Starts the stopped containers of the `services` when a failure of git has kept their runs from
-/// beginning. A service that is paused, or in the middle of a change, is left alone.
+/// beginning. A service is left alone if its folder has left git, if it is paused, or if it is in
+/// the middle of a change, a snapshot or a restore.
 pub fn without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
     for service in
         services.iter().filter(|it| !it.is_leaving() && state.has_record(it.name.as_str()))

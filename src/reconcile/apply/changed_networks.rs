@@ -41,8 +41,8 @@ impl Apply<'_> {
     /// rollback has to leave as they are.
     ///
     /// # Errors
-    /// When a network has become impossible to recreate since the checks (then nothing was stopped), or the
-    /// engine refuses.
+    /// When a network has become impossible to recreate since the checks (then nothing was
+    /// stopped), or the engine refuses.
     pub fn release(
         &self,
         (stack, desired): (&Stack, &DesiredStack),
@@ -51,20 +51,32 @@ impl Apply<'_> {
     ) -> Result<Vec<ChangedNetwork>, Problem> {
         let preflight =
             Preflight::new(self.clients, self.stacks, self.observation, todo, &self.top);
-        let observed = find(desired, &self.observation.record);
+        // These networks differ from the observed record, which counts unverified changes as
+        // deployed. `record` does not count those, so `examine` may find more.
+        let still_changed = find(desired, &self.observation.record);
         let mut changed = Vec::new();
         for mut network in examine(&preflight, (stack, desired), record)? {
+            // `members` are the compose services in the network that get new containers. `danger`
+            // is the refusal that `renew accept` lifts, and its `topology` is the key of the
+            // network.
             let ChangedNetwork { danger, members, goes_back, renewal } = &mut network;
             *goes_back |= way == Way::Back && !members.is_empty();
-            let is_gone = observed.iter().all(|(it, _)| it.topology != danger.topology);
+            // An unverified change has brought this definition already, so no refusal is left to
+            // accept.
+            let is_settled = still_changed.iter().all(|(it, _)| it.topology != danger.topology);
             let is_accepted = self.observation.record.accepted.contains(&danger.fingerprint);
             match renewal {
-                _ if !(is_gone || *goes_back || is_accepted) => continue,
+                // Nobody has agreed to this change from git, so the network stays.
+                _ if !(is_settled || *goes_back || is_accepted) => continue,
+                // It cannot be recreated, but no new container needs it.
                 Renewal::Impossible(..) if members.is_empty() => continue,
                 Renewal::Impossible(_, problem) if !*goes_back => return Err(problem.clone()),
+                // A rollback makes do with the network as it is, unless a container needs a fixed
+                // address outside its subnets.
                 Renewal::Impossible(staying, why) => {
                     stranded(&preflight, staying, why).into_values().next().map_or(Ok(()), Err)?;
                 }
+                // Compose can create the network, at once or after the old one is removed below.
                 Renewal::Free | Renewal::Removal(_) => {}
             }
             changed.push(network);

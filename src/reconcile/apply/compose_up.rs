@@ -97,6 +97,7 @@ pub(super) fn up(
     scope: &Scope,
     existing: Existing,
 ) -> Result<String, Problem> {
+    // This is the file that notes the running compose, not the record of the service.
     let record = work.apply.state.running(work.apply.service.name.as_str());
     let deadline = work.apply.service.timeouts.up + work.stack.model().longest_stop(names);
     let waits = (work.apply.clients.clock, &work.apply.clients.cancel);
@@ -109,11 +110,15 @@ pub(super) fn up(
         lock => Some(lock?),
     };
     stop_first(work, names);
+    // Compose reaches the engine through a private socket if it must not see some containers or
+    // networks.
     let view = open_view(work.apply.clients, hidden(work)?, deadline)?;
     let scope = &Scope { view_host: view.as_ref().map(|view| view.host.clone()), ..scope.clone() };
     let (began, mut before) = (work.apply.clients.clock.now(), None);
+    // Each try comes with the pause that follows if it fails. The last try has none.
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
         let found = leftovers::sweep(work.apply.clients, work.stack.project())?;
+        // Keep the containers as they were before the first try.
         let before = before.get_or_insert(found);
         make_room(work, names)?;
         let is_first = pause == RETRY_PAUSES.first();
@@ -123,6 +128,8 @@ pub(super) fn up(
                 log::info!("{}; trying once more", problem.message);
                 continue;
             }
+            // A kill after the first try ends the tries. The old containers that compose has
+            // stopped start again, and the kill is returned as its complaint.
             Err(problem) if problem.cause == Cause::Killed => {
                 leftovers::sweep(work.apply.clients, work.stack.project())?;
                 before.retain(|old| names.contains(&old.compose_service.as_str()));
@@ -141,6 +148,7 @@ pub(super) fn up(
         let vanished = diagnose(&complaint).is_some_and(|(reason, _)| reason == Cause::Vanished);
         let is_transient = vanished || taken.is_some_and(is_temporary);
         match pause {
+            // Any other taken name gets a retry only after the first try.
             Some(pause) if is_transient || taken.is_some() && is_first => {
                 log::info!("compose hit a transient error, trying once more: {complaint}");
                 work.apply.clients.clock.sleep(*pause);
@@ -166,6 +174,7 @@ fn start_again(
     for old in old.iter().filter(|old| old.state == State::Running) {
         let launch = match clients.engine()?.inspect(&old.id)?.map(|seen| seen.state) {
             Some(State::Exited) => Launch::Start,
+            // It has got its stop signal and has not exited yet. A restart waits for that exit.
             Some(_) if signalled.contains_key(&old.id) => {
                 Launch::Restart(work.apply.stop_grace(&old.key()))
             }
@@ -183,7 +192,8 @@ fn start_again(
     Ok(())
 }
 
-/// Returns true if the mounted files of a container have moved, and a rollback is sure to restore them.
+/// Returns true if the mounted files of a container have moved, and a rollback is sure to restore
+/// them.
 fn awaits_old_files(work: &StackWork<'_>, old: &Container) -> bool {
     let Apply { service, observation, desired, .. } = *work.apply;
     let past = observation.record.service(&old.key()).filter(|past| past.is_known());
@@ -192,6 +202,8 @@ fn awaits_old_files(work: &StackWork<'_>, old: &Container) -> bool {
         let lifetime = desired.service(&action.key()).map(|it| it.lifetime);
         action.makes() && action.key() != old.key() && lifetime == Some(Lifetime::OneShot)
     };
+    // Without `on_failure`, a rollback is not certain if the change also runs a one-shot, which may
+    // have migrated the data.
     let goes_back = match service.for_compose_service(&old.compose_service).on_failure {
         Some(on_failure) => on_failure != OnFailure::Keep,
         None => !work.actions.iter().any(may_migrate),
@@ -297,6 +309,8 @@ pub(super) fn check_result(
     let wanted = image.and_then(|it| work.apply.observation.observed.image_of(&action.key(), it));
     let wanted = wanted.as_ref().and_then(|image| image.local_id.as_deref());
     let replicas = work.services.get(name).map_or(1, |declared| declared.replicas as usize);
+    // What counts as old depends on what compose was asked for: nothing if it only adds replicas, a
+    // container of another image if it compares, and every former container if it replaces.
     let has_old = containers.iter().any(|container| match existing {
         Existing::Keep => false,
         Existing::Compare => wanted.is_some_and(|id| container.image_id.0 != id),

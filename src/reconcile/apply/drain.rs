@@ -41,6 +41,7 @@ impl Draining {
     /// Starts `drain_command` in each of the `running` containers.
     pub fn begin(apply: &Apply<'_>, drain: &Drain, running: &[&Container]) -> Draining {
         let mut pending = Vec::new();
+        // Without a `drain_command`, no container is pending, and only the time in `drain` is left.
         for &old in running.iter().filter(|_| !drain.command.is_empty()) {
             match apply.clients.engine().and_then(|it| Ok(start_exec(it, &old.id, &drain.command)?))
             {
@@ -66,6 +67,7 @@ impl Draining {
             warn(apply, old, &trouble);
             false
         });
+        // The time in `drain` begins at the first call that finds no container pending.
         self.pending.is_empty() && now >= *self.ends.get_or_insert(now.saturating_add(drain.time))
     }
 }

@@ -8,7 +8,8 @@ use crate::problem::Problem;
 use crate::reconcile::observe::extra_networks::{Fate, is_for};
 use crate::state::record::extra_network::{ExtraNetwork, Heir};
 
-/// Lists the networks that new containers of these compose services are to get.
+/// Lists the networks that new containers of these compose services are to get. An entry whose heir
+/// is not the `Successor` is only kept for a rollback.
 pub(super) fn owed<'w>(work: &StackWork<'w>, names: &[&str]) -> Vec<&'w ExtraNetwork> {
     let mut owed = Vec::from_iter(work.apply.extra_networks);
     owed.retain(|it| {
@@ -17,8 +18,9 @@ pub(super) fn owed<'w>(work: &StackWork<'w>, names: &[&str]) -> Vec<&'w ExtraNet
     owed
 }
 
-/// Joins the containers of these compose services that have never run. If the engine refuses a network, the
-/// container starts without it, since a rollback would fare no better. The end of the run reports that.
+/// Joins the containers of these compose services that have never run. If the engine refuses a
+/// network, the container starts without it, since a rollback would fare no better. The end of the
+/// run reports that.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -30,6 +32,8 @@ pub(super) fn join(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> 
     let engine = work.apply.clients.engine()?;
     for container in engine.containers(work.stack.project())? {
         for extra in owed.iter().filter(|it| is_for(it, &container)) {
+            // There are no settings if the network is not to be joined, as when it is gone or git
+            // declares it.
             if container.state == State::Created
                 && !container.networks.iter().any(|it| it.name == extra.name)
                 && let Some(settings) = Fate::of(extra, work.apply.stacks, engine)?.settings(extra)

@@ -55,6 +55,8 @@ use crate::sys::exec::Done;
 pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Problem> {
     let stack = work.stack;
     refuse_private(stack.model(), names.iter().copied(), work.apply.state)?;
+    // Adjust the planned model to the host. Compose must not recreate a changed network by itself,
+    // and must use the planned images even if their tags have moved.
     let mut model = model_for(work.apply.clients, stack, names)?;
     changed_networks::shield(work, &mut model)?;
     for &name in names {
@@ -97,6 +99,7 @@ fn pin_mounted_images(
 ) -> Result<(), Problem> {
     let planned = service.clone();
     for (source, reference) in model.mounted_images(&planned) {
+        // `MOUNTED_IMAGES` is renew's own key in a definition, with the id of each mounted image.
         let image = match planned[ServiceRecord::MOUNTED_IMAGES][source].as_str() {
             Some(id)
                 if local_id(clients, &reference)?.is_none_or(|named| named.0 != id)
@@ -180,6 +183,8 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
     let directory = stack.folder(&apply.top);
     let files = stack.files(&apply.top);
     let all_exist = files.iter().all(|file| file.is_file());
+    // The tree is `Barred` if commits must be signed and its files may have unsigned content. `env`
+    // is the secret env file beside the repository.
     if apply.tree == Tree::Barred || !all_exist || !apply.stacks.env.is_unchanged() {
         return None;
     }
@@ -218,6 +223,9 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
 /// which saves a second `compose config`. That is never so for a model with parts of an earlier
 /// version.
 fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
+    // All files are at the target commit, and the model is that commit's own: it is not the last
+    // one that resolved (`fallen_back`), and has no deployed definition in place of git's
+    // (`recorded`). If paths were redirected into the export, compose may read other files here.
     apply.tree == Tree::Follows
         && apply.stacks.fallen_back.is_none()
         && stack.recorded.is_empty()
@@ -238,6 +246,8 @@ fn untracked_unchanged(stack: &Stack, top: &Path) -> bool {
 /// input before compose reads it again. The files are hashed on disk, because git can overlook an
 /// edit.
 fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
+    // `named` has the paths in git that the compose files name. A model that an older renew has
+    // cached lacks that list.
     let Some(named) = &stack.resolved.named else { return false };
     let read = named.iter().chain(&stack.resolved.tracked);
     let read: BTreeMap<&str, &str> =
@@ -245,14 +255,14 @@ fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
     let tracked = read.keys().map(|path| apply.top.join(path));
     let untracked = stack.resolved.untracked.iter().map(|(path, _)| path.clone());
     let inputs: Vec<PathBuf> = tracked.chain(untracked).map(|path| real(&path)).collect();
-    let mut written: Vec<PathBuf> =
+    let mut writable_paths: Vec<PathBuf> =
         apply.stacks.list.iter().flat_map(|stack| writable(stack.model())).collect();
     for mount in apply.observation.containers.iter().flat_map(|container| &container.mounts) {
         if mount.writable && mount.kind == "bind" {
-            written.push(real(Path::new(&mount.source)));
+            writable_paths.push(real(Path::new(&mount.source)));
         }
     }
-    !written.iter().any(|folder| inputs.iter().any(|input| input.starts_with(folder)))
+    !writable_paths.iter().any(|folder| inputs.iter().any(|input| input.starts_with(folder)))
         && git::worktree::worktree_hash::matches(apply.git, &read).unwrap_or(false)
 }
 
@@ -288,6 +298,7 @@ fn read_model(apply: &Apply<'_>, scope: &Scope) -> Result<Value, Problem> {
 /// cannot be written.
 pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let stack = work.stack;
+    // Other files than those of the working tree are the written model, which needs no check.
     if up.scope.files != stack.files(&work.apply.top) || still_matches_plan(work.apply, stack, up) {
         return up_by_hand(work, up);
     }
@@ -317,7 +328,7 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let containers = work.apply.clients.engine()?.containers(work.stack.project())?;
     // Each dependency is scaled to the number of containers that it has, so that compose adds and
     // removes none.
-    let (mut own, mut others) = (Vec::new(), Vec::new());
+    let (mut own, mut of_dependencies) = (Vec::new(), Vec::new());
     let mut scales: DependencyScales = dependencies.into_iter().map(|name| (name, 0)).into_map();
     for container in &containers {
         if up.services.contains(&container.compose_service.as_str()) {
@@ -325,24 +336,24 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
         }
         if let Some(count) = scales.get_mut(&container.compose_service) {
             *count += 1;
-            others.push(container.name.as_str());
+            of_dependencies.push(container.name.as_str());
         }
     }
     // If nothing is to be replaced, `--no-recreate` protects the dependencies. Otherwise a dry run
     // of compose has to show that they stay.
-    let keeps = up.existing == Existing::Keep || own.is_empty();
+    let replaces_nothing = up.existing == Existing::Keep || own.is_empty();
     let is_own = |name: &str| {
         let owner = work.stack.model().container_owner(name);
         own.contains(&name) || owner.is_some_and(|owner| up.services.contains(&owner.as_str()))
     };
-    if !keeps && !compose.leaves_others_alone(up, &scales, is_own, &others)? {
+    if !replaces_nothing && !compose.leaves_others_alone(up, &scales, is_own, &of_dependencies)? {
         return up_alone(work, up);
     }
-    let existing = if keeps { Existing::Keep } else { up.existing };
+    let existing = if replaces_nothing { Existing::Keep } else { up.existing };
     match compose.create(&Up { existing, ..*up }, &scales)? {
         created if created.ok() => start_created(work, up, created),
         // A dependency may be at fault. Missing containers can be created without it.
-        _ if keeps => up_alone(work, up),
+        _ if replaces_nothing => up_alone(work, up),
         failed => Ok(failed),
     }
 }

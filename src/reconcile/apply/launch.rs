@@ -100,6 +100,7 @@ impl Launcher<'_> {
     /// # Errors
     /// As [`Launcher::launch`].
     pub(super) fn advance(&self, id: &ContainerId, launch: Launch) -> Resumable<Launched> {
+        // A container with hooks goes through compose, and any other through the engine.
         let fact = self.observation.observed.containers.iter().find(|fact| fact.id == id.0);
         if let Some(fact) = fact
             && let Some(definition) = self.definition_with_hooks(fact)
@@ -129,6 +130,7 @@ impl Launcher<'_> {
         let before = self.inspect(id, &version.key)?;
         let mut running = self.others(&version.key, id)?;
         running.retain(|other| other.state == State::Running);
+        // `pre_start` is due only if neither this container nor a replica of its version runs.
         if before.state != State::Running && !running.iter().any(version.is_replica) {
             // Beside an old container that still serves, the hook must not take requests, so it
             // does not get the name of the compose service in DNS.
@@ -137,6 +139,8 @@ impl Launcher<'_> {
                 return Ok(end);
             }
         }
+        // A container that does not run needs no restart. Only `up` copies in the logins for
+        // `use_api_socket`, which a container needs before its first start.
         let launch = match before.state {
             State::Running => launch,
             State::Created if version.definition["service"]["use_api_socket"] == true => Launch::Up,
@@ -172,6 +176,8 @@ impl Launcher<'_> {
             declared(&self.stacks.list, &key).map(|(stack, it)| stack.model().definition(it));
         let recorded = self.observation.record.service(&key).filter(|past| past.is_known());
         let has_hooks = |definition: &Value| hooks::run_at_start(&definition["service"]);
+        // `Known` means that the container has the recorded definition. The other two were created
+        // outside renew: `Declared` from what git declares now, and `Foreign` from something else.
         match (fact.definition, recorded) {
             (Definition::Known, Some(past)) => Some(past.definition.clone()).filter(has_hooks),
             (Definition::Declared, _) => in_git.filter(has_hooks),
@@ -198,6 +204,8 @@ impl Launcher<'_> {
         pre_start: PreStart<'_>,
     ) -> Result<Option<String>, Problem> {
         let engine = self.clients.engine()?;
+        // The rules say what is hidden from compose. The model has only this compose service, so it
+        // refers to the others (the neighbours) by the names of their containers.
         let mut rules = ViewRules::default();
         let mut neighbours = hooks::ContainerNames::new();
         for other in engine.containers_with_outgoing(&key.project)? {
@@ -238,8 +246,9 @@ impl Launcher<'_> {
             one_replica_host: view.as_ref().map(|view| view.host.clone()),
             ..Scope::default()
         };
-        let record = self.state.running(self.service.name.as_str());
-        let done = self.clients.compose()?.launch(launch, (scope, model), deadline, &record)?;
+        let running_file = self.state.running(self.service.name.as_str());
+        let done =
+            self.clients.compose()?.launch(launch, (scope, model), deadline, &running_file)?;
         Ok((!done.ok()).then(|| error_summary(&secrets::hide(&done.complaint()))))
     }
 

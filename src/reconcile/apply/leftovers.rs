@@ -48,6 +48,7 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
         other => other,
     };
     for leftover in containers {
+        // Only a container with a temporary name is a leftover.
         let Some(name) = real_name(&leftover.name) else { continue };
         let original = containers.iter().find(|c| {
             c.id != leftover.id
@@ -55,6 +56,8 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
                 && c.number == leftover.number
         });
         match original {
+            // The old container is still there, and its replacement does not run. The old one
+            // stays.
             Some(_) if leftover.state != State::Running => {
                 log::info!("removing {}, left by a compose that did not finish", leftover.name);
                 tolerate_missing(engine.remove_by_force(&leftover.id))?;
@@ -67,6 +70,7 @@ fn clear(engine: &Engine, containers: &[Container]) -> Result<bool, Problem> {
             // renew itself has given the container this name, to free the real one for another
             // container. It is about to be replaced.
             None if containers.iter().any(|other| other.name == name) => {}
+            // The old container is gone, so only the rename is missing.
             None => match engine.rename(&leftover.id, name) {
                 Ok(()) => log::info!("{} is called {name} again", leftover.name),
                 // The name was handed over to a container of another project.

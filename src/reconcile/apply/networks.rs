@@ -27,6 +27,8 @@ pub(super) fn renamed(apply: &Apply<'_>, stack: &Stack) -> Result<Vec<NetworkIns
         model.section("networks").map(|(key, _)| model.real_name("networks", key)).collect();
     let own = apply.observation.containers.iter().filter(|it| it.project == stack.project());
     let mut joined = own.flat_map(|container| &container.networks);
+    // An older compose leaves such networks alone. And none has been renamed if the containers are
+    // in declared networks only.
     if stack.compose_is_before((5, 0)) || joined.all(|it| declared.contains(&it.name)) {
         return Ok(Vec::new());
     }

@@ -49,12 +49,13 @@ pub(super) fn stop(
     stopped_orphans::save(state, project, &id.0, stage)
 }
 
-/// Readies the stopped orphans of a compose service that is declared again. Returns false if there are none,
-/// or if new containers have to take their volumes over.
+/// Readies the stopped orphans of a compose service that is declared again. Returns false if there
+/// are none, or if new containers have to take their volumes over.
 pub(super) fn ready_to_start(work: &StackWork<'_>, action: &Action) -> Result<bool, Problem> {
     let (key, observation) = (action.key(), work.apply.observation);
     let containers = Vec::from_iter(observation.containers_of(&key));
     let Some(definition) = work.stack.model().service(&key.service) else { return Ok(false) };
+    // All containers must be orphans that renew has stopped, and must still fit the definition.
     if containers.is_empty()
         || !containers.iter().all(|it| observation.stopped_orphans.is_down(it))
         || !are_as_declared(work, action, &containers)?

@@ -5,6 +5,9 @@
 //! overlap), renew renames `shop-web-1` to `shop-web-1_old_ID` and hides it from compose, which
 //! then creates a new `shop-web-1`. The renamed container is called outgoing, and keeps serving.
 //! `overlap` removes it once its successor is good.
+//!
+//! An outgoing container is `Serving` as long as it may get its name back. It is `Draining` once a
+//! proxy is to drop it, and is never used again then.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -44,11 +47,15 @@ pub(super) fn make_way(apply: &Apply<'_>, action: &Action) -> Result<(), Problem
 pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
     let observation = work.apply.observation;
     let Some(past) = observation.record.service(key) else { return false };
+    // A container is of the release if the record has its id, or its image and compose's hash of
+    // its definition.
     let is_recorded = |old: &Container| {
         past.containers.contains(&old.id.0)
             || past.image_id == old.image_id.0
                 && old.config_hash.as_ref().is_some_and(|hash| past.labels.contains(hash))
     };
+    // The stack lists a compose service as `recorded` if it is to have the definition of its
+    // release instead of git's.
     observation.is_still_served(key)
         && work.stack.recorded.contains(&key.service)
         && serving(observation.outgoing_of(key)).into_iter().all(is_recorded)
@@ -111,6 +118,7 @@ fn serving<'c>(containers: impl Iterator<Item = &'c Container>) -> Vec<&'c Conta
     old
 }
 
+/// Stops and removes these `containers` of the action's compose service.
 fn discard<'c>(
     apply: &Apply<'_>,
     action: &Action,

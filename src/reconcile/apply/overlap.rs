@@ -54,6 +54,9 @@ impl Overlap {
     pub fn find(work: &StackWork<'_>, name: &str, all: &[Container]) -> Option<Overlap> {
         let own = all.iter().filter(|container| container.compose_service == name);
         let (old, new): (Vec<_>, Vec<_>) = own.cloned().partition(|it| is_outgoing(it, all));
+        // Only a run that reaches a verdict on the new containers may end the overlap. It has an
+        // action for them, or verifies what an earlier run has left `unproven`. A compose service
+        // with `mode: "observe"` is never touched.
         let is_judged = work.acting.contains_key(name)
             || work.apply.observation.unproven.contains(&old.first()?.key());
         let may_act = is_judged && work.services.get(name)?.policy.changes != Changes::Observed;
@@ -61,7 +64,8 @@ impl Overlap {
         (may_act && !overlap.old.is_empty()).then_some(overlap)
     }
 
-    /// Takes the steps for as long as the new containers stay good. `verified` is their verdict so far.
+    /// Takes the steps for as long as the new containers stay good. `verified` is their verdict so
+    /// far.
     ///
     /// # Errors
     /// When the engine refuses or does not answer, or renew is asked to stop.
@@ -78,10 +82,11 @@ impl Overlap {
         });
         // The names show whether a drain had begun before. A drained container is never used again,
         // so there is no point in a soak for its sake.
-        let is_begun = self.old.iter().all(|old| Outgoing::of(old) == Some(Outgoing::Draining));
+        let has_drain_begun =
+            self.old.iter().all(|old| Outgoing::of(old) == Some(Outgoing::Draining));
         loop {
             self.phase = match &mut self.phase {
-                Phase::Soak if is_begun => begin_drain(work, &self.name, &self.old)?,
+                Phase::Soak if has_drain_begun => begin_drain(work, &self.name, &self.old)?,
                 Phase::Soak => {
                     watching(clients, watch, |it| it.soak(clients, apply.service.verify.soak))?;
                     match verdict_of(watch) {
@@ -94,6 +99,8 @@ impl Overlap {
                     None => begin_drain(work, &self.name, &self.old)?,
                 },
                 Phase::Drain(draining) => {
+                    // The new containers are watched during the drain. A soak of no length checks
+                    // them once.
                     let is_over = draining.is_over(apply, drain);
                     match watching(clients, watch, |it| it.soak(clients, Duration::ZERO)) {
                         Ok(()) if verdict_of(watch) != Verdict::Good => {
@@ -145,11 +152,11 @@ fn left_open(verdict: Verdict) -> Verdict {
 /// explain the silence.
 fn ask_url(work: &StackWork<'_>, since: Duration) -> Result<Option<Problem>, Halt> {
     let apply = work.apply;
-    let is_alone = work.actions.iter().map(|action| action.key()).all(|key| {
+    let all_start_first = work.actions.iter().map(|action| action.key()).all(|key| {
         apply.orders.get(&key) == Some(&Order::StartFirst)
             || apply.desired.service(&key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
     });
-    if !is_alone || apply.sequence == Sequence::Backward {
+    if !all_start_first || apply.sequence == Sequence::Backward {
         return Ok(None);
     }
     Ok(match apply.gate.own_url(since, apply.service.verify.timeout)? {

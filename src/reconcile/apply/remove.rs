@@ -61,8 +61,8 @@ pub(super) fn held_up(
 /// The containers of a removal that have something which the new containers of a `taker` need.
 fn needed_by<'a>(apply: &Apply<'a>, taker: &Action, leaving: &Action) -> Vec<&'a Container> {
     let key = taker.key();
-    let made = declared(&apply.stacks.list, &key).filter(|_| taker.makes());
-    let Some((stack, declared)) = made else { return Vec::new() };
+    let definition = declared(&apply.stacks.list, &key).filter(|_| taker.makes());
+    let Some((stack, declared)) = definition else { return Vec::new() };
     let own: Vec<&Container> = apply.observation.holders_of(&key).collect();
     let all = apply.observation.containers.iter();
     all.filter(|container| leaving.containers.contains(&container.id.0))
@@ -70,8 +70,9 @@ fn needed_by<'a>(apply: &Apply<'a>, taker: &Action, leaving: &Action) -> Vec<&'a
         .collect()
 }
 
-/// Returns true for an orphan in a project with a failed service. The orphan may be that service
-/// under its old name, so it stays until its successor is good.
+/// Returns true for an orphan in a project where a compose service is bad or undecided. The orphan
+/// may be that compose service under its old name, so it stays until its successor is good. In a
+/// rollback (`Backward`), no orphan stays for this reason.
 pub(super) fn is_still_needed(leaving: &Action, sequence: Sequence, verdicts: &Verdicts) -> bool {
     leaving.reason == Reason::Orphan
         && sequence == Sequence::Forward

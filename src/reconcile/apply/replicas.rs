@@ -71,15 +71,20 @@ impl OneByOne {
         {
             return None;
         }
+        // The replicas with the highest numbers are surplus. The others are outdated, except those
+        // that a rollback can spare. If it could spare them all, none is spared.
         let surplus: BTreeSet<Number> = numbers.iter().skip(wanted).copied().collect();
-        let changed = own.iter().filter(|container| !is_spared(work, action, container));
-        let changed: BTreeSet<Number> = changed.map(|container| container.number).collect();
+        let to_replace = own.iter().filter(|container| !is_spared(work, action, container));
+        let to_replace: BTreeSet<Number> = to_replace.map(|container| container.number).collect();
         let adds = numbers.len() < wanted;
-        let outdated = if changed.is_empty() { &numbers - &surplus } else { &changed - &surplus };
-        let left = own.iter().filter(|container| was_left_at_work(work, container));
-        let left: BTreeSet<Number> = left.map(|container| container.number).collect();
-        let phase = if left.is_empty() { Phase::Change } else { Phase::Resume };
-        let (action, outdated, complaint) = (action.clone(), &outdated - &left, String::new());
+        let outdated =
+            if to_replace.is_empty() { &numbers - &surplus } else { &to_replace - &surplus };
+        // A replica that an earlier run has already replaced is verified first, and not replaced
+        // again.
+        let undecided = own.iter().filter(|container| was_left_at_work(work, container));
+        let undecided: BTreeSet<Number> = undecided.map(|container| container.number).collect();
+        let phase = if undecided.is_empty() { Phase::Change } else { Phase::Resume };
+        let (action, outdated, complaint) = (action.clone(), &outdated - &undecided, String::new());
         Some(OneByOne { action, phase, adds, outdated, surplus, complaint })
     }
 
@@ -119,6 +124,8 @@ impl OneByOne {
                     watching(clients, watch, |it| it.soak(clients, limits.soak)).map(|()| watch)?
                 }
             };
+            // A verification or a soak has ended. A good verification leads to the soak, and a good
+            // soak to the next step.
             let verdict = watch.verdicts().next().map_or(Verdict::Good, |(_, verdict)| verdict);
             self.phase = match verdict {
                 _ if self.outdated.is_empty() && self.surplus.is_empty() => return Ok(verdict),
@@ -158,6 +165,8 @@ impl OneByOne {
         let scope = from_worktree::scope(work, &[name])?;
         let outdated = before.iter().filter(|container| self.outdated.contains(&container.number));
         let next = outdated.min_by_key(|container| rank(work, container));
+        // Take one step: add the missing replicas, else replace an outdated one, else remove the
+        // surplus.
         let mut replaced = None;
         if std::mem::take(&mut self.adds) {
             self.complaint = up(work, &[name], &scope, Existing::Keep)?;
@@ -172,6 +181,7 @@ impl OneByOne {
             self.outdated.clear();
             self.surplus.clear();
         }
+        // The replaced container must be gone, and every replica that is done must be there.
         let after = list(work, name)?;
         let has_old = after
             .iter()
@@ -220,6 +230,8 @@ fn replace(
 /// Returns true if a rollback can leave a container alone: the failed change never reached it.
 fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bool {
     let name = &action.compose_service;
+    // The compose service goes back to its release (`recorded`), only for its image or definition,
+    // and shares nothing with another container. This container works and is of that release.
     let mut ties = work.services.get(name).into_iter().flat_map(|declared| &declared.ties);
     work.stack.recorded.contains(name)
         && matches!(action.reason, Reason::Image | Reason::Config)
@@ -234,6 +246,8 @@ fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bo
 fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
     let Observation { record, observed, .. } = work.apply.observation;
     let declared = work.services.get(&container.compose_service);
+    // The attempt is the record's entry for the earlier change. It has `ended` if that change
+    // failed, and has `left_because` if the run left it in place without being good.
     record.attempt(&container.key()).zip(declared).is_some_and(|(attempt, declared)| {
         let image = observed.image_of(&container.key(), &declared.image);
         let image = image.as_ref().and_then(|it| it.local_id.as_ref());
@@ -247,6 +261,7 @@ fn was_left_at_work(work: &StackWork<'_>, container: &Container) -> bool {
     })
 }
 
+/// Returns true if the record lists this very container for its compose service.
 fn is_recorded(work: &StackWork<'_>, container: &Container) -> bool {
     let recorded = work.apply.observation.record.service(&container.key());
     recorded.is_some_and(|recorded| recorded.containers.contains(&container.id.0))

@@ -16,8 +16,9 @@ use crate::problem::Problem;
 use crate::reconcile::verify::Watch;
 use crate::wait::Resumable;
 
-/// Takes one `poll` of a watch. Then starts the containers whose restart the engine delays, although
-/// their neighbours are ready or their time has run out: the cause of their crashes may be gone by now.
+/// Takes one `poll` of a watch, and then cuts restart delays short. A crashed container is started
+/// at once if its neighbours are ready or its time has run out, because the cause of its crashes
+/// may be gone by then.
 ///
 /// # Errors
 /// As `poll`.

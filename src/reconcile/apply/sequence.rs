@@ -28,6 +28,7 @@ pub(super) fn dependencies(
     acting: &BTreeMap<&str, &Action>,
 ) -> Dependencies {
     let mut depends_on = model.depends_on();
+    // All containers of the compose service are created anew: they are replaced, or none runs.
     let is_all_new = |name: &str| {
         acting.get(name).is_some_and(|action| {
             action.makes() && (action.step == Step::Recreate || action.image.running.is_none())
@@ -35,6 +36,8 @@ pub(super) fn dependencies(
     };
     for (name, on) in depends_on.iter_mut().filter(|(name, _)| is_all_new(name)) {
         let ties: &[Tie] = services.get(name).map_or(&[], |declared| &declared.ties);
+        // A tie is something that is shared with a parent. `Restarts` only stands for
+        // `restart: true` in `depends_on`, and shares nothing.
         for tie in ties.iter().filter(|tie| tie.shared != Shared::Restarts) {
             let Parent::Service(parent) = &tie.parent else { continue };
             if let Some(condition) =
@@ -56,18 +59,20 @@ fn after_one_shots(
     services: &BTreeMap<String, DesiredService>,
     acting: &BTreeMap<&str, &Action>,
 ) {
-    let mut to_run: Vec<(&str, BTreeSet<String>)> = Vec::new();
+    // The awaited one-shots that run in this apply, each with all that it depends on.
+    let mut one_shots: Vec<(&str, BTreeSet<String>)> = Vec::new();
     for (&name, action) in acting {
         let is_awaited = depends_on.values().any(|on| on.get(name) == Some(&Condition::Completed));
         let lifetime = services.get(name).map(|declared| declared.lifetime);
         if action.makes() && is_awaited && lifetime == Some(Lifetime::OneShot) {
-            to_run.push((name, reachable(name, depends_on)));
+            one_shots.push((name, reachable(name, depends_on)));
         }
     }
+    // An action `follows` if it recreates containers to follow git, and not to repair them.
     for (name, _) in acting.iter().filter(|(_, action)| action.follows()) {
-        for (one_shot, needs) in &to_run {
-            let first = to_run.iter().any(|(other, _)| other == name);
-            if !first && !needs.contains(*name) {
+        for (one_shot, needs) in &one_shots {
+            let is_one_of_them = one_shots.iter().any(|(other, _)| other == name);
+            if !is_one_of_them && !needs.contains(*name) {
                 let on = depends_on.entry((*name).to_owned()).or_default();
                 on.entry((*one_shot).to_owned()).or_insert(Condition::Completed);
             }

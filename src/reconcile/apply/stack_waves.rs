@@ -45,6 +45,8 @@ impl StackWaves {
         };
         match scope {
             Ok(scope) => {
+                // `in_turn` is `depends_on`, plus the order in which ports, names, addresses and
+                // data are handed over.
                 let later = waves(&changing, &work.in_turn).into();
                 StackWaves { scope, changing, later, ..StackWaves::default() }
             }
@@ -72,6 +74,7 @@ impl StackWaves {
             }
             let Some(names) = self.later.front() else { return Ok(()) };
             let mut wave = ready(&work, names, &self.changing, verdicts);
+            // Only a wave that creates containers needs compose.
             if wave.values().flatten().any(|action| action.makes()) {
                 await_project(&work, &mut self.project_lock)?;
             }
@@ -127,6 +130,7 @@ fn ready<'w>(
         let mut earlier = dependencies.iter().filter(|other| !names.contains(*other));
         let action = work.acting.get(name.as_str()).copied();
         let is_missing = action.is_some_and(|action| action.reason == Reason::Missing);
+        // The compose service is on its last good release, and not on a new or an earlier version.
         let is_release = |name: &str| {
             matches!(work.apply.initial_state.ports_of(&work.key(name)).version, Version::Same)
         };
@@ -142,6 +146,8 @@ fn ready<'w>(
             None => changing.contains(other),
         });
         let waits = waits || work.waits_for_another_stack(name, verdicts);
+        // A plain start does not wait. A restart does: it rejoins the namespace of a parent, which
+        // is useless until that parent is healthy.
         if !waits || action.is_some_and(|action| action.starts_again() && !action.restarts()) {
             wave.insert(name, action);
         }
@@ -163,6 +169,7 @@ fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<Str
             && work.is_awaited(name)
             && declared.lifetime == Lifetime::OneShot
             && observation.observed.is_running(&key);
+        // A rollback (`Backward`) does not wait for such a dependency.
         let must_get_healthy = work.apply.sequence == Sequence::Forward
             && work.is_needed_healthy(name)
             && observation.is_starting(&key);

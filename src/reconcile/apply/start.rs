@@ -57,7 +57,9 @@ pub(super) fn created(
     all(down.iter().map(|it| work.launcher().with_hooks(&it.id, Launch::Start, &version)))
 }
 
-/// The reason why an action has to wait for one of the `running` hooks, if it has to.
+/// The reason why an action has to wait for one of the `running` hooks, if it has to. That is so if
+/// it could run the hook a second time, or would stop something that the hook depends on, such as
+/// the database of a migration.
 pub(super) fn held_up(
     work: &StackWork<'_>,
     running: &[Container],

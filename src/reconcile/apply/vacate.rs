@@ -74,13 +74,16 @@ pub fn remove(clients: &Clients<'_>, record: &Record) -> Result<(), Problem> {
     all.retain(|container| record.data.removed.contains(&container.key()));
     all.sort_by_key(|container| container.created);
     let (stand_ins, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| is_stand_in(it));
-    let mut replicas: BTreeSet<_> = stand_ins.iter().map(|it| (it.key(), it.number)).collect();
+    let mut with_stand_in: BTreeSet<_> = stand_ins.iter().map(|it| (it.key(), it.number)).collect();
     for container in others.into_iter().rev() {
         let key = container.key();
         let anonymous: Vec<_> =
             container.mounts.iter().filter(|it| is_anonymous(&it.name)).collect();
+        // A stand-in is needed only if the release has this compose service, and it is no completed
+        // one-shot. Each replica gets one at most, even after a killed run.
         let returns = record.service(&key).is_some_and(|past| !past.completed);
-        if returns && !anonymous.is_empty() && replicas.insert((key.clone(), container.number)) {
+        if returns && !anonymous.is_empty() && with_stand_in.insert((key.clone(), container.number))
+        {
             create_stand_in(engine, container, &stand_in_name(container), &anonymous)?;
         }
         stop_and_remove(engine, &container.id, grace(record, &key))?;

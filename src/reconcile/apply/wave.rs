@@ -131,6 +131,7 @@ impl StartedWave {
                 by_compose.insert(name, (action, existing));
             }
         }
+        // Let compose create the rest, and check by the containers what it has done.
         self.complaints = batch::create(work, &by_compose)?;
         let containers = engine.containers_with_outgoing(work.stack.project())?;
         let unstarted = batch::left_unstarted(work, &by_compose);
@@ -142,6 +143,7 @@ impl StartedWave {
                 self.unstarted.insert(name.to_owned(), Unstarted::Created);
             }
         }
+        // Watch every member that has no verdict yet and waits for nothing else.
         for &name in wave.keys() {
             let comes_later =
                 self.one_by_one.contains_key(name) || self.unstarted.contains_key(name);
@@ -165,8 +167,10 @@ impl StartedWave {
             self.one_by_one.insert(name, steps);
             return Ok(None);
         }
-        let begun = match action.step {
+        let needs_up = match action.step {
             Step::Signal => signal::send(work, action).map(|()| None),
+            // The containers exist and only have to start. If a hook runs first, `verify` goes on
+            // with that.
             _ if action.starts_again() => match start::existing(work, action) {
                 Ok(Launched::Done) => Ok(None),
                 Err(Halt::Failed(problem)) => Err(problem),
@@ -181,15 +185,17 @@ impl StartedWave {
             _ if outgoing::can_put_back(work, &action.key()) => {
                 outgoing::put_back(work.apply, action).map(|()| None)
             }
+            // Compose has to create containers. With `start_first`, the old ones are renamed first.
             _ => outgoing::make_way(work.apply, action)
                 .map(|()| Some(compose_up::existing(work, action))),
         };
-        match begun {
+        match needs_up {
+            // A container whose network was pruned cannot start, so compose replaces it.
             Err(problem) if networks::lost_its_network(work, action, &problem) => {
                 Ok(Some(Existing::Replace))
             }
             Err(problem) => self.fail(work, action, problem).map(|()| None),
-            begun => begun,
+            needs_up => needs_up,
         }
     }
 
@@ -272,6 +278,7 @@ impl StartedWave {
         let mut verdicts = self.verdicts();
         match verified {
             Ok(()) => batch::add_complaints(&mut verdicts, &self.complaints),
+            // A failure of the verification itself, as of the engine, makes the whole wave bad.
             Err(Halt::Failed(problem)) if problem.trouble != Trouble::Interrupted => {
                 verdicts.values_mut().for_each(|verdict| *verdict = Verdict::Bad(problem.clone()));
             }
@@ -308,6 +315,7 @@ impl StartedWave {
     fn end_overlaps(&mut self, work: &StackWork<'_>) -> Resumable<()> {
         let mut wakeups = Vec::new();
         for (name, verified) in self.verdicts() {
+            // Without overlaps the answer does not matter, so it is not worked out.
             let has_failed = self.overlaps.is_empty() || self.has_failed(work);
             let Some(overlap) = self.overlaps.get_mut(&name).filter(|_| !has_failed) else {
                 continue;

@@ -46,7 +46,7 @@ pub struct Apply<'a> {
     pub git: &'a Git<'a>,
     /// The root of the working tree.
     pub top: PathBuf,
-    /// The order of the stacks.
+    /// The order of the stacks: `Forward` as listed, or `Backward` in a rollback.
     pub sequence: Sequence,
     /// The condition of the working tree.
     pub tree: Tree,
@@ -63,7 +63,8 @@ pub struct Apply<'a> {
 }
 
 impl Apply<'_> {
-    /// Returns the time that a compose service of any stack may take to stop.
+    /// Returns the time that a compose service of any stack may take to stop. If no stack declares
+    /// it any more, its recorded definition counts.
     pub(super) fn stop_grace(&self, key: &ServiceKey) -> Duration {
         let stacks = self.stacks.list.iter().filter(|stack| stack.project() == key.project);
         let declared = stacks.filter_map(|stack| stack.model().service(&key.service));
@@ -131,8 +132,8 @@ impl StackWork<'_> {
         names
     }
 
-    /// Returns true if one of these compose services has a `pre_start` hook. Compose then only creates
-    /// their containers, and renew starts them.
+    /// Returns true if one of these compose services has a `pre_start` hook. Compose then only
+    /// creates their containers, and renew starts them.
     pub fn has_pre_start(&self, names: &[&str]) -> bool {
         let mut declared = names.iter().filter_map(|name| self.stack.model().service(name));
         declared.any(|service| !hooks::pre_start(service).is_empty())
@@ -148,7 +149,8 @@ impl StackWork<'_> {
         self.depends_on.values().any(|on| on.get(name) == Some(&Condition::Completed))
     }
 
-    /// Returns true if a running service that is about to be replaced needs `name` healthy.
+    /// Returns true if a running compose service that is about to get a change from git needs
+    /// `name` healthy.
     pub fn is_needed_healthy(&self, name: &str) -> bool {
         self.acting.iter().any(|(dependent, action)| {
             action.follows()
@@ -200,6 +202,7 @@ pub(super) fn subject(
             matches!(container.state, State::Running | State::Restarting)
                 && !plain_start.is_some_and(|action| action.containers.contains(&container.id.0))
         });
+    // A member of a wave without an action may be a change that an earlier run has left unverified.
     let origin = match action {
         Some(action) if action.step == Step::Signal => Watched::Signal,
         None if observation.unproven.contains(&key) => Watched::EarlierRun,

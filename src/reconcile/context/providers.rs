@@ -33,8 +33,8 @@ impl Context<'_> {
         Some((provider, can_wait))
     }
 
-    /// Lists the services that have yet to run in this pass, and have a container whose namespaces or volumes
-    /// the service `name` shares.
+    /// Lists the services that have yet to run in this pass, and have a container whose namespaces
+    /// or volumes the service `name` shares.
     pub fn pending_parents(&self, name: &str) -> Vec<String> {
         let parents = self.worktree.ownership().parents(name);
         let providers =
@@ -42,7 +42,8 @@ impl Context<'_> {
         providers.filter(|(_, can_wait)| *can_wait).map(|(provider, _)| provider).collect()
     }
 
-    /// Returns a service that does not resolve, and whose compose files seem to declare a network or volume.
+    /// Returns a service that does not resolve, and whose compose files seem to declare this
+    /// network or volume.
     pub fn unresolved_provider(&self, resource: &str) -> Option<&Service> {
         self.config
             .here()
@@ -55,6 +56,7 @@ impl Context<'_> {
         else {
             return false;
         };
+        // Files are read from the export, a private copy of the commit being deployed.
         let read = |file: &Path| {
             let file = export
                 .provide(self.git, &[self.git.top().join(file)])
@@ -62,6 +64,8 @@ impl Context<'_> {
             file.map(|file| text_or_empty(&export.root().join(file), BYTES_MAX)).unwrap_or_default()
         };
 
+        // A network or volume is usually named after its project. The project's name comes from the
+        // configuration, else from `name:` in a compose file, else from the folder.
         service.stacks.iter().map(|files| StackSpec::new(service, files, self.git.base())).any(
             |spec| {
                 let files: Vec<Yaml> = with_included(&spec.files, &read)
@@ -85,6 +89,8 @@ impl Context<'_> {
         )
     }
 
+    /// Returns true if a service creates `resource`. Its stacks are resolved once, and the result
+    /// is cached for the pass.
     fn provides(&self, service: &Service, resource: &str) -> bool {
         if let Some(cached) = self.provided.borrow().get(service.name.as_str()) {
             return cached.contains(resource);
@@ -110,15 +116,16 @@ impl Context<'_> {
 fn may_declare(yaml: &Yaml, project: &str, section: &str, name: &str) -> bool {
     let keys =
         yaml.keys(&[section]).into_iter().chain((section == "networks").then_some("default"));
-    let mut own = keys.filter(|key| {
+    let mut created_keys = keys.filter(|key| {
         !yaml.keys(&[section, key]).contains(&"external")
             || yaml.value(&[section, key, "external"]) == Some("false")
     });
-    own.any(|key| {
-        let written = yaml
+    // Compare the text before the first variable and after the last one.
+    created_keys.any(|key| {
+        let written_name = yaml
             .value(&[section, key, "name"])
             .map_or_else(|| format!("{project}_{key}"), str::to_owned);
-        written.split_once('$').map_or(written == name, |(before, rest)| {
+        written_name.split_once('$').map_or(written_name == name, |(before, rest)| {
             name.starts_with(before)
                 && rest.rsplit_once('}').is_none_or(|(_, after)| name.ends_with(after))
         })

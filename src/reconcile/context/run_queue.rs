@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::Service;
 
-/// The most runs for repairs that one service can give another in a pass. Two services that share
-/// each other's namespaces and keep failing would otherwise take turns for ever.
+/// The most runs for repairs that one service can give another in a pass. A repair is needed when a
+/// run replaces a container whose namespaces the other service shares. Two services that share each
+/// other's namespaces and keep failing would otherwise take turns for ever.
 const REPAIRS_MAX: usize = 4;
 
 /// The progress of a pass through its services.
@@ -109,6 +110,7 @@ impl RunQueue {
     pub fn end(&self, name: &str) -> Vec<String> {
         let lineup = &mut *self.0.borrow_mut();
         let is_postponed = lineup.postponed.remove(name);
+        // The run was postponed to wait for certain other runs (see `defer_if_related`).
         if is_postponed && lineup.after.contains_key(name) {
             // The run keeps its shared resources, so that the services that depend on it stay
             // behind it.
@@ -118,10 +120,12 @@ impl RunQueue {
         lineup.release(name);
         let partners = lineup.queue_partners(name);
         lineup.next.remove(name);
+        // Another run has asked for a further run of this service while it was parked.
         if lineup.again.remove(name) && !is_postponed {
             lineup.queued.push_back(name.to_owned());
             return partners;
         }
+        // The run has finished. That is progress, so the count towards a deadlock starts anew.
         if !is_postponed {
             lineup.n_postponed = 0;
             lineup.pending.remove(name);
@@ -129,8 +133,8 @@ impl RunQueue {
             return partners;
         }
         lineup.queued.push_back(name.to_owned());
-        // If a run is parked, that may be the one which the postponed run needs. The postponement
-        // is no sign of a deadlock then, and the run waits for the parked ones.
+        // The run was postponed. If another run is parked, that may be the one which it needs. It
+        // then waits for the parked runs, and the postponement is no sign of a deadlock.
         match lineup.parked.is_empty() {
             true => lineup.n_postponed += 1,
             false => drop(lineup.after.insert(name.to_owned(), lineup.parked.clone())),
@@ -152,13 +156,15 @@ impl RunQueue {
         !self.0.borrow().occupied.is_empty()
     }
 
-    /// Lines a service up behind the older and the parked runs whose shared resources overlap with its
-    /// own. Returns true if there are any; the caller then postpones its run.
+    /// Lines a service up behind the older and the parked runs whose shared resources overlap with
+    /// its own. Returns true if there are any; the caller then postpones its run.
     pub fn defer_if_related(&self, name: &str) -> bool {
         let Lineup { occupied, parked, after, .. } = &mut *self.0.borrow_mut();
         let Some(at) = occupied.iter().position(|(owner, _)| owner == name) else { return false };
         let own = &occupied[at].1;
         for (index, (other, theirs)) in occupied.iter().enumerate() {
+            // `occupied` is in the order of registration. A later run goes first only if it is
+            // parked, and so is under way already.
             let goes_first = index < at || index > at && parked.contains(other);
             if goes_first && (own.disturbs(theirs) || theirs.disturbs(own)) {
                 log::debug!("{name} comes after {other}: one could disturb the other");
@@ -195,7 +201,8 @@ impl RunQueue {
         }
     }
 
-    /// Like [`RunQueue::run_again`], for a `dependent` whose containers the run of `name` has damaged.
+    /// Like [`RunQueue::run_again`], for a `dependent` whose containers the run of `name` has
+    /// damaged.
     pub fn repair_next(&self, name: &str, dependent: &str) {
         let pair = (name.to_owned(), dependent.to_owned());
         let count = *self.0.borrow_mut().n_repairs.entry(pair).and_modify(|n| *n += 1).or_insert(1);

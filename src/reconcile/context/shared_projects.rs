@@ -25,8 +25,11 @@ pub type NamesByProject = BTreeMap<String, BTreeSet<String>>;
 /// The owners, declarations and planned orphan removals seen so far in a pass.
 #[derive(Debug, Default)]
 pub struct SharedProjects {
+    /// The service that has claimed each compose service.
     owners: RefCell<BTreeMap<ServiceKey, String>>,
+    /// By service, the compose services that it declares, or the reason why it does not resolve.
     names: RefCell<BTreeMap<String, Result<NamesByProject, String>>>,
+    /// The orphans that a plan of this pass removes.
     removed: RefCell<BTreeSet<ServiceKey>>,
 }
 
@@ -55,6 +58,7 @@ impl Context<'_> {
         let mut claimed = BTreeSet::new();
         for key in declared(stacks) {
             let owner = match claimed.contains(&key) {
+                // Two stacks of this very service declare it.
                 true => Some(name.to_owned()),
                 // A postponed run claims its compose services a second time.
                 false => self.owner(name, &key).filter(|owner| owner != name),
@@ -76,6 +80,8 @@ impl Context<'_> {
             return Some(owner.clone());
         }
         let ownership = self.worktree.ownership();
+        // Of the services that have deployed it, only those listed before `name` have a prior
+        // right.
         for owner in ownership.recorded_owners(key).iter().take_while(|owner| *owner != name) {
             let Some(other) = self.config.service(owner) else { continue };
             let stacks = Stacks::resolve(other, &self.resolver, &self.state, None, self.clients);
@@ -97,8 +103,9 @@ impl Context<'_> {
         lock: Option<&ServiceLock>,
     ) -> Result<NamesByProject, String> {
         let others = self.config.services.iter().filter(|other| other.name != service.name);
-        // When `service` has left git, another service that does not resolve holds up its removal
-        // only if that may be the same stack under a new name.
+        // Another service that does not resolve makes this function fail, which holds up removals.
+        // If `service` has left git, such a service counts only if it may be the same stack under a
+        // new name.
         let others = others.filter(|other| {
             !service.is_leaving()
                 || self.declared_by(other, lock).is_ok()
@@ -113,8 +120,9 @@ impl Context<'_> {
         Ok(declared)
     }
 
-    /// The compose services of stacks that have left git or the configuration. `on_removed` decides
-    /// about these, so they are no orphans of a stack that shares their project.
+    /// The compose services of stacks that have left git or the configuration. The setting
+    /// `on_removed` decides about these, so they are no orphans of a stack that shares their
+    /// project.
     fn of_departed_stacks(&self) -> Vec<ServiceKey> {
         // Read the state directory afresh, because a preview's view of it has a renamed service
         // under its new name already.
@@ -130,6 +138,7 @@ impl Context<'_> {
         for name in former.removed.iter().map(String::as_str).chain(leaving) {
             keys.extend(state.record(name).unwrap_or_default().services().map(|(key, _)| key));
         }
+        // Add the containers that were left running when their service went.
         for (project, names) in left_running::load(state).into_values().flat_map(|it| it.projects) {
             keys.extend(names.iter().map(|name| ServiceKey::new(&project, name)));
         }
@@ -137,6 +146,7 @@ impl Context<'_> {
     }
 
     /// Returns true if `other` was moved from the folder of `service`, or ran one of its projects.
+    /// Also true if a record cannot be read.
     fn may_succeed(&self, other: &Service, service: &Service) -> bool {
         let [theirs, ours] = [other, service].map(|it| self.state.record(it.name.as_str()));
         let (Ok(theirs), Ok(ours)) = (theirs, ours) else { return true };
@@ -167,6 +177,7 @@ impl Context<'_> {
         Ok(all)
     }
 
+    /// Returns the compose services that one service declares. The result is cached for the pass.
     fn declared_by(
         &self,
         other: &Service,

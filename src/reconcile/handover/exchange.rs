@@ -76,7 +76,8 @@ impl PredictedRun {
         !self.releases_any(containers) && !changing.map(Action::key).any(needs_more)
     }
 
-    /// Returns true if a compose service is still to be created, now or later. False if it is
+    /// Returns true if a compose service is still to be created, now or later. A change that is put
+    /// off counts, and so does a compose service that the run has no action for. False if it is
     /// settled or only observed.
     pub fn is_awaited(&self, wanted: &ServiceKey) -> bool {
         let action = self.actions.iter().find(|action| action.belongs_to(wanted));
@@ -164,6 +165,7 @@ impl Exchange {
         self.takers(own).intersection(&self.pulling).cloned().collect()
     }
 
+    /// Lists the handovers that take place: the giver releases the claim, and both sides can act.
     fn agreed_handovers(&self) -> impl Iterator<Item = &HandOver<Claim>> {
         self.transfers.iter().map(|transfer| &transfer.handover).filter(|handover| {
             handover.is_given
@@ -175,12 +177,14 @@ impl Exchange {
     /// Returns the compose services of `own` that keep a claim because its taker is blocked.
     pub fn blocked_givers(&self, own: &str) -> Blocked {
         let mut blocked = Blocked::new();
+        // A service that does not resolve may be the taker, so the giver keeps the claim.
         if let Some(UnresolvedTaker { service, claim, giver }) = &self.unresolved {
             let reason = format!("{service} names it too, and does not resolve");
             let message = format!("{} keeps {claim}: {reason}", giver.service);
             let resolution = format!("`renew plan --service {service}` shows the error");
             blocked.insert(giver.clone(), Problem::engine(Cause::NotReached, message, resolution));
         }
+        // A giver also stays if its plan releases the claim (`is_given`), but neither side can act.
         for Transfer { handover, .. } in &self.transfers {
             let is_agreed =
                 self.agreed.contains(&handover.giver) || self.agreed.contains(&handover.taker);
@@ -220,7 +224,8 @@ fn taker_is_blocked(handover: &HandOver<Claim>) -> Problem {
     Problem::engine(Cause::NotReached, message, resolution)
 }
 
-/// Returns the claims that a service needs and that containers of other services have now.
+/// Returns the claims that a service needs and that containers of other services have now. Each has
+/// `is_given` false, because the plan of its giver is not known yet.
 pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]) -> Vec<Transfer> {
     let mut transfers = Vec::new();
     for stack in stacks {
@@ -231,6 +236,7 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]
             let own = containers.iter().map(|(_, container)| *container);
             let own: Vec<&Container> = own.filter(|container| container.belongs_to(&key)).collect();
             for claim in needed(model, value) {
+                // Data that the compose service writes already is shared, and not handed over.
                 if claim.is_shared_by(own.iter().copied()) {
                     continue;
                 }

@@ -61,14 +61,17 @@ pub fn exchange(
     if given.is_empty() && transfers.is_empty() {
         return Ok(Exchange::default());
     }
+    // Add the claims that the other services want, and preview the run of each one involved.
     let unresolved = add_wanted_by_others(cx, own, &given, &owned, &mut transfers);
     let mut predictions = partner_predictions(cx, own, predict_run, &transfers);
     predictions.insert(own.to_owned(), prediction);
+    // Drop the transfers whose taker is not going to be created, in this pass or later.
     transfers.retain(|transfer| {
         let taker = &transfer.handover.taker;
         predictions.get(&taker.service).is_some_and(|prediction| prediction.is_awaited(&taker.key))
     });
-    // A giver that has had its run in this pass releases nothing more.
+    // Mark the transfers in which the giver's run releases the claim. A giver that has had its run
+    // in this pass releases nothing more.
     for Transfer { container: id, handover } in &mut transfers {
         if !cx.queue.has_run(&handover.giver.service)
             && let Some(giver) = predictions.get(&handover.giver.service)
@@ -82,10 +85,13 @@ pub fn exchange(
     if transfers.is_empty() {
         return Ok(Exchange { unresolved, ..Exchange::default() });
     }
+    // Find the sides that can act if all others do. For `own`, the caller's checks count too.
     let given = transfers.iter().filter(|transfer| transfer.handover.is_given);
     let blocked = blocked(&given.map(|transfer| transfer.container.clone()).collect::<Vec<_>>())?;
     let mut able = able_sides(cx, &predictions, &transfers);
     able.retain(|side| side.service != own || !blocked.contains_key(&side.key));
+    // `agree` narrows them down: a taker needs all its givers, and a giver needs a taker for each
+    // claim.
     let all: Vec<HandOver<Claim>> =
         transfers.iter().map(|transfer| transfer.handover.clone()).collect();
     predictions.retain(|_, prediction| prediction.actions.iter().any(|action| action.pull));
@@ -93,8 +99,9 @@ pub fn exchange(
     Ok(Exchange { transfers, agreed: agree(&all, able), pulling, unresolved })
 }
 
-/// Adds the claims that other services want to `transfers`. Returns the first service that does
-/// not resolve and mentions a claim in `given`.
+/// Adds the claims that other services want to `transfers`. Returns the first service that does not
+/// resolve and mentions a claim in `given`. A service that is not in the mode `apply` takes
+/// nothing.
 fn add_wanted_by_others(
     cx: &Context<'_>,
     own: &str,
@@ -191,6 +198,7 @@ pub fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
         return Arc::clone(known);
     }
     let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients);
+    // `fallen_back` means that the commit does not resolve, and older models stand in for it.
     let stacks = stacks.ok().filter(|stacks| stacks.fallen_back.is_none());
     let stacks = Arc::new(stacks.map(|stacks| stacks.list).ok_or_else(|| text_of(cx, other)));
     cx.declared.borrow_mut().insert(name.to_owned(), Arc::clone(&stacks));

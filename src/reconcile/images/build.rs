@@ -69,7 +69,8 @@ pub fn take_builder(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
 }
 
 impl Build {
-    /// Begins to build an image with the name `private`.
+    /// Begins to build an image with the name `private`. `builder` is the build lock, and `bases`
+    /// has the private names of the base images that renew has built.
     ///
     /// # Errors
     /// Fails if the disk is low, or the sources cannot be written.
@@ -119,6 +120,8 @@ impl Build {
             }
         }
         let by_hand = format!("`renew compose {} -- build {name}`", service.name);
+        // Only a failed build gets past this match. One that was killed is not reported as
+        // `build_failed`.
         let (what, output, resolution) = match result {
             None => return Err(Halt::keep_waiting(clock, self.began, WaitReason::Build)),
             Some(Ok(done)) if done.ok() => {

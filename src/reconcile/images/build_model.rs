@@ -58,10 +58,14 @@ impl Workspace<'_> {
     /// Fails if a source is not in the commit, or cannot be written.
     pub fn prepare(&self, private: &str) -> Result<Scope, Problem> {
         let Source { key, stack, recipe, .. } = self.source;
+        // The recipe lists the paths in git that the build reads, such as its context and
+        // Dockerfile.
         let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
         let mut build = self.section()?;
         let secrets = self.secrets(&mut paths)?;
         clean_copy::write(self.resolver, &paths, &root_in(self.folder))?;
+        // The secrets of the stack are registered, so that they are hidden in the output of the
+        // build.
         secrets::know(of_stack(stack, self.resolver.git().top(), &root_in(self.folder)));
         self.copy_dockerfile(&mut build)?;
         let mut service = json!({ "image": private, "build": build });
@@ -104,6 +108,8 @@ impl Workspace<'_> {
         if let Some(file) = section.dockerfile() {
             build[DOCKERFILE] = self.place(DOCKERFILE, &file)?;
         }
+        // Each of the `additional_contexts` that is an image or another compose service becomes a
+        // `docker-image://` address. An image that renew has built goes by its private name there.
         for (name, context) in section.more_contexts() {
             let image = match context {
                 BuildContext::Folder(folder) => {
@@ -130,6 +136,8 @@ impl Workspace<'_> {
             return Ok(self.in_root(path));
         }
         let (name, shown) = (&self.source.key.service, declared.display());
+        // The commit does not have the path. It is refused if it lies inside the working tree, or
+        // if the working tree lies inside it. Any other path only has to be readable for renew.
         let message = match in_tree(declared, top) {
             Some(path) => {
                 self.resolver.export()?.refuse_submodule(Path::new(&path))?;
@@ -176,6 +184,7 @@ impl Workspace<'_> {
         let (Source { section, recipe, .. }, root) = (self.source, root_in(self.folder));
         let read =
             |part| recipe.paths.get(part).map(|it| text_or_empty(&root.join(it), FILE_BYTES_MAX));
+        // A Dockerfile in git needs this only if renew has built one of its base images.
         let text = match (section.inline(), section.context()) {
             (Some(text), BuildContext::Folder(_)) => Some(text),
             (Some(_), _) => None,
@@ -185,6 +194,7 @@ impl Workspace<'_> {
         let text = Dockerfile::read(&text, &section.arguments()).with_bases(self.bases);
         build[DOCKERFILE] = escaped(&self.write("Dockerfile", &text)?.to_string_lossy());
         build.as_object_mut().map(|keys| keys.remove(INLINE));
+        // An ignore file that belongs to the Dockerfile has to lie beside it.
         read(OWN_IGNORE).map(|it| self.write("Dockerfile.dockerignore", &it)).transpose().map(drop)
     }
 

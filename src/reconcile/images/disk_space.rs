@@ -55,9 +55,11 @@ impl Expected {
 /// Finds the size of a pull, no more exactly than the free space calls for.
 pub(super) fn expect(cx: &Context<'_>, job: &PullJob) -> Expected {
     let spare = spare_bytes(cx);
+    // The size does not matter if there is no spare room at all, or enough for any image.
     let sizes = (1..PULL_BYTES_MAX).contains(&spare).then(|| Sizes::of(cx, job)).flatten();
     let Some(sizes) = sizes else { return Expected::Unknown };
     let guess = || sizes.of_predecessor().filter(|size| *size <= spare / PREDECESSOR_FITS);
+    // The cheapest source wins: a stored manifest, then the guess, then a request to the registry.
     let known = sizes.known().map(Expected::Listed).or_else(|| guess().map(Expected::Guess));
     known.or_else(|| sizes.whole().map(Expected::Listed)).unwrap_or(Expected::Unknown)
 }

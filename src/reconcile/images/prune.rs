@@ -4,6 +4,10 @@
 //!
 //! The record (the service's state file) lists the images that renew itself has brought to the
 //! host. An image that somebody else pulled is never removed, and no removal uses force.
+//!
+//! Two kinds of things are removed here. `remove_unneeded` removes retainers, which are never
+//! started containers that keep an old image safe from `docker image prune`. `prune` removes the
+//! images themselves. An image that has a retainer counts as in use, so the retainers go first.
 
 use std::collections::BTreeSet;
 
@@ -54,8 +58,12 @@ impl ImagesBeforePull {
     }
 }
 
-/// Records the images that a change replaced, and removes those that no kept release uses. The
-/// service has `n_archived` releases beside the current one.
+/// Tidies the images at the end of a run. If `web` has gone from image 1 to image 2, image 1 is
+/// recorded as a previous image, for a rollback. The images that thereby drop off that list are
+/// removed.
+///
+/// `before` is the record from before the run, and `record` is the new one. The service keeps
+/// `n_archived` releases beside the current one.
 pub fn supersede(
     cx: &Context<'_>,
     service: &Service,
@@ -63,22 +71,30 @@ pub fn supersede(
     record: &mut Record,
     observation: &Observation,
 ) {
-    // A pulled image can be had again by its digest. A built one has to stay with its release.
+    // Decide how many previous images each compose service keeps. `n_archived` can be more than
+    // `keep_releases` asks for. A built image has to stay as long as its release does, whereas a
+    // pulled one can be had again by its digest.
     let has_builds = !record.images.built.is_empty();
-    let n_kept = if has_builds { n_archived } else { service.keep_releases.saturating_sub(1) };
-    let has_changed = record.images.supersede(&before.projects, &record.projects, n_kept);
+    let n_previous = if has_builds { n_archived } else { service.keep_releases.saturating_sub(1) };
+    // This only updates the record's lists of previous images, and removes nothing from the engine.
+    let has_replaced_image =
+        record.images.supersede(&before.projects, &record.projects, n_previous);
+    // Remove the retainers that have no purpose any more. Their images stay.
     remove_unneeded(cx, record, observation);
+    // In the containerd store, each image that a release needs has a second tag (`renew-kept:…`).
+    // That tag has to go before `prune` may remove the image.
     if !record.needed_images().eq(before.needed_images()) {
         SecondTags::of(cx.clients, &cx.state, service.name.as_str()).update(service, record);
     }
-    if has_changed {
+    if has_replaced_image {
         prune(cx, service, record, observation);
     }
 }
 
-/// Removes unneeded images from the engine and the record. A failed removal is not an error; it is
-/// retried after the next change.
+/// Removes the images that renew has brought and no longer needs, from the engine and the record. A
+/// failed removal is not an error; it is retried after the next change.
 pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, observation: &Observation) {
+    // The images that the compose files name stay, even if no release has them yet.
     let declared = observation.observed.images.values().filter_map(|fact| fact.local_id.as_deref());
     let superseded = superseded(record, declared);
     if superseded.is_empty() || !service.prune_images {
@@ -92,8 +108,8 @@ pub fn prune(cx: &Context<'_>, service: &Service, record: &mut Record, observati
 
 /// The images that renew pulled and that no release uses and no declared reference names.
 fn superseded<'i>(record: &'i Record, declared: impl Iterator<Item = &'i str>) -> BTreeSet<String> {
-    let kept: BTreeSet<&str> = record.needed_images().chain(declared).collect();
-    record.images.pulled.keys().filter(|id| !kept.contains(id.as_str())).cloned().collect()
+    let needed: BTreeSet<&str> = record.needed_images().chain(declared).collect();
+    record.images.pulled.keys().filter(|id| !needed.contains(id.as_str())).cloned().collect()
 }
 
 /// The images that containers or other services need.
@@ -112,6 +128,8 @@ impl Needed {
         for other in cx.config.services.iter().filter(|other| other.name != service.name) {
             let record = cx.state.record(other.name.as_str())?;
             ids.extend(record.needed_images().map(str::to_owned));
+            // An image that the other service has pulled for a coming change does not have its tag
+            // yet.
             let waiting = record.images.pulled_tags.values().filter(|pulled| !pulled.is_moved);
             ids.extend(waiting.map(|pulled| pulled.id.clone()));
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
@@ -119,7 +137,8 @@ impl Needed {
         Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })
     }
 
-    /// Returns true if an image may be removed: it is unneeded and has only tags that renew pulled.
+    /// Returns true if an image may be removed: nobody needs it, and all its tags are renew's.
+    /// Those are the names that it was `pulled_as`, and `renew-source:…` and `renew-waiting:…`.
     fn allows(&self, image: &Image, pulled_as: &BTreeSet<String>) -> bool {
         // The containerd store lists the digest by which an image was pulled as a tag.
         let is_ours = |tag: &String| match tag.split_once('@') {
@@ -153,6 +172,7 @@ fn remove_all(
             continue;
         };
         match engine.image(&reference)? {
+            // Somebody else has removed it, so only the record still has it.
             None => drop(gone.insert(id)),
             Some(image) if needed.allows(&image, pulled_as) => {
                 if try_remove(engine, &image)? {

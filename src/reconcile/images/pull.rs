@@ -3,6 +3,10 @@
 //!
 //! Each pull waits for a permit, which limits the pulls of all runs together, and checks the free
 //! disk space. The engine then downloads while the run returns `Halt::Wait` and polls again later.
+//!
+//! A public pull gives the image its declared tag, such as `db:latest`. A private pull leaves that
+//! tag on the running image, and gives the new one a private name. It asks for the digest if that
+//! is known (`Naming::Private(Some(_))`), and otherwise for the tag.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -67,7 +71,9 @@ impl Pulls {
         while let Some(job) = self.wanted.front_mut() {
             match self.present.advance(cx, job, stall) {
                 // A registry cache may name a digest that it cannot deliver, and the tag may have
-                // moved on. So the pull is repeated by the tag.
+                // moved on. So the pull is repeated by the tag. That is not allowed if
+                // `image_min_age` has chosen the digest (`aged`), because the tag may name a
+                // younger image.
                 Err(Halt::Failed(problem))
                     if problem.cause == Cause::ImageNotFound
                         && job.digest().is_some()
@@ -90,8 +96,11 @@ impl Pulls {
 }
 
 impl PullState {
+    /// Takes one pull as far as it can go now: from the wait for a permit to the end of the
+    /// download.
     fn advance(&mut self, cx: &Context<'_>, job: &mut PullJob, stall: Duration) -> Resumable<()> {
         let clients = cx.clients;
+        // If the host has the wanted digest already, the image only needs its name.
         if !matches!(self, PullState::Running(_))
             && let Naming::Private(Some(digest)) = &job.naming
             && is_here(clients, digest)?
@@ -119,7 +128,8 @@ impl PullState {
             clients.show(Doing { detail, ..Doing::new(Phase::Pulling, reference) });
             return Err(Halt::keep_waiting(clients.clock, began, WaitReason::Pull));
         };
-        // Another run may have pulled the same image meanwhile.
+        // Another run may have pulled the same image while this one waited. The tag then names
+        // another image than at the beginning of the wait.
         if let PullState::Queued { local, .. } = self
             && job.platform.is_none()
             && job.naming == Naming::Public

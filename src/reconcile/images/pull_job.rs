@@ -57,8 +57,11 @@ impl PullJob {
         }
     }
 
-    /// Asks for an image for a compose service with this `policy`.
+    /// Asks for an image for a compose service with this `policy`. `fact` is what this run has
+    /// found out about the reference, on the host and in the registry.
     pub fn new(reference: &str, policy: &Policy, fact: Option<&ImageFact>) -> PullJob {
+        // `image_min_age` applies to an update of an image that the host has already. The pull is
+        // then fixed to the digest that the registry has reported (`meant`).
         let has_aged = |fact: &&ImageFact| {
             !policy.image_min_age.is_zero()
                 && fact.registry == Registry::Newer

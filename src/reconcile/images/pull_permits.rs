@@ -26,6 +26,7 @@ impl PullPermit {
     pub fn take(image: &str, size_bytes: u64, spare_bytes: u64) -> Option<PullPermit> {
         let mut pulling = locked(&PULLING);
         let together = pulling.iter().map(|pull| pull.1).fold(size_bytes, u64::saturating_add);
+        // A pull that is alone always gets its permit. The check of the disk space judges it later.
         let fits = pulling.is_empty() || together <= spare_bytes;
         if !fits || pulling.len() >= PULLS_MAX || pulling.iter().any(|pull| pull.0 == image) {
             return None;

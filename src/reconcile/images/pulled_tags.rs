@@ -6,6 +6,11 @@
 //! on renew plans as if `db:latest` named the new image. The tag itself moves only when containers
 //! are made from it, and comes back in a rollback. Each move is stored first, so after a kill the
 //! image that has the tag shows whether the move took place.
+//!
+//! In that entry, `id` is the new image, and `left_on` is the old one, which has the tag while the
+//! new one waits. `is_moved` says that renew has moved the tag to the new image, or was about to.
+//! The entry `explains` the image that has the tag if renew has left or put the tag there.
+//! Otherwise somebody else has moved it.
 
 use super::pull_job::waiting_name;
 use super::tags::{tag, untag};
@@ -25,6 +30,7 @@ pub fn note_private_pull(
 ) -> Result<(), Problem> {
     let Some(tagged) = local_id(clients, reference)? else { return Ok(()) };
     let id = local_id(clients, &waiting_name(reference))?.unwrap_or(tagged.clone());
+    // The pull has brought nothing new, so no image has to wait.
     if id == tagged {
         drop_private_name(clients, reference, id.as_str());
     }
@@ -106,6 +112,7 @@ pub fn may_go_back(
     is_own
 }
 
+/// Returns true if the service of this `record` has left or put the tag on the `tagged` image.
 fn has_put(record: &Record, reference: &str, tagged: &str) -> bool {
     record.images.pulled_tags.get(reference).is_some_and(|pulled| pulled.explains(tagged))
 }
@@ -113,6 +120,8 @@ fn has_put(record: &Record, reference: &str, tagged: &str) -> bool {
 /// Returns true if a service runs the `tagged` image, or is just creating containers from its tag.
 fn needs(record: &Record, reference: &str, tagged: &str) -> bool {
     let name = listed(reference);
+    // An attempt is a change that has begun and is not verified yet. One without an image id counts
+    // for whatever image has the tag.
     let mut attempts = record.attempts.values().flat_map(|all| all.values());
     record.image_pairs().any(|(image, id)| id == tagged && listed(image) == name)
         || attempts.any(|attempt| {
@@ -125,7 +134,11 @@ fn needs(record: &Record, reference: &str, tagged: &str) -> bool {
 /// snapshot.
 fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
     record.data.stopped.iter().any(|key| {
+        // A one-shot that has completed does not count.
         let past = record.service(key).filter(|past| !past.completed);
+        // Nor does a compose service that has the `tagged` image in quarantine, since it will not
+        // get that image. An entry `holds` unless its version is deployed again because the old one
+        // failed.
         let failure = record.last_quarantine(key).filter(|entry| entry.holds());
         past.is_some_and(|past| listed(&past.image) == listed(reference))
             && record.attempt(key).is_none()
@@ -133,7 +146,8 @@ fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
     })
 }
 
-/// Gives a tag back to the image `effective`. The newer image waits under its private name again.
+/// Gives a tag back to the image `effective`, which is the one that is to run. The newer image
+/// waits under its private name again.
 pub fn move_back(
     cx: &Context<'_>,
     lock: &ServiceLock,
@@ -160,17 +174,20 @@ pub fn move_back(
 /// Brings the pulled tags up to date after a run. An image loses its private name once it has the
 /// tag, or is no longer the image to deploy.
 pub fn tidy(clients: &Clients<'_>, old: &Record, new: &mut Record, after: &Observation) {
-    let has_changed = !new.image_pairs().eq(old.image_pairs());
+    let has_other_images = !new.image_pairs().eq(old.image_pairs());
     new.images.pulled_tags.retain(|reference, pulled| {
         let fact = after.observed.images.get(reference);
-        let target = fact.filter(|fact| fact.local_id.as_ref() == Some(&pulled.id));
-        if target.is_some_and(|fact| fact.is_untagged) {
+        // The pulled image is still the one to deploy if renew resolves the reference to it.
+        let to_deploy = fact.filter(|fact| fact.local_id.as_ref() == Some(&pulled.id));
+        // It does not have the tag, so it goes on waiting under its private name.
+        if to_deploy.is_some_and(|fact| fact.is_untagged) {
             pulled.is_moved = false;
             return true;
         }
-        // The entry stays after the tag has moved, so that a later rollback can give the tag back.
-        let stays = target.is_some() && pulled.explains(&pulled.id);
-        if !stays || has_changed {
+        // The entry stays if renew has moved the tag itself, so that a later rollback can give the
+        // tag back.
+        let stays = to_deploy.is_some() && pulled.explains(&pulled.id);
+        if !stays || has_other_images {
             drop_private_name(clients, reference, &pulled.id);
         }
         stays

@@ -32,6 +32,8 @@ pub fn outgoing<'a>(
         let Some(id) = past.map(|past| &past.image_id).filter(|id| !id.is_empty()) else {
             continue;
         };
+        // A container that is recreated from the same image, as for a new variable, protects that
+        // image itself.
         let stays = action.makes()
             && action.image.declared.as_ref().is_some_and(|declared| {
                 let fact = observation.observed.image_of(&action.key(), declared);
@@ -46,8 +48,9 @@ pub fn outgoing<'a>(
     retainers
 }
 
-/// Creates the retainers, and returns the ids of the images for which that failed. The change
-/// goes on regardless; its rollback may then need the registry. The `known` images are not inspected again.
+/// Creates the retainers, and returns the ids of the images for which that failed. The change goes
+/// on regardless; its rollback may then need the registry. The `known` images are not inspected
+/// again.
 pub fn create(engine: &Engine, retainers: &Retainers, known: &[Image]) -> Vec<String> {
     let mut unretained = Vec::new();
     for (id, name) in retainers {
@@ -104,9 +107,9 @@ pub fn remove(clients: &Clients<'_>, name: &str) -> Result<(), Problem> {
 
 /// The retainers of images that no kept release has, or that the service's own containers use.
 fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Retainers {
-    let kept: BTreeSet<&str> = record.needed_images().collect();
+    let needed: BTreeSet<&str> = record.needed_images().collect();
     let mut retainers = record.images.retained.clone();
-    retainers.retain(|id, _| !kept.contains(id.as_str()) || used.contains(id.as_str()));
+    retainers.retain(|id, _| !needed.contains(id.as_str()) || used.contains(id.as_str()));
     retainers
 }
 

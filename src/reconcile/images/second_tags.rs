@@ -33,7 +33,8 @@ impl<'c> SecondTags<'c> {
         SecondTags { clients, prefix: format!("{SECOND_TAGS}:{owner:.8}-") }
     }
 
-    /// Returns true if an observed image of the release lacks its tag, as after `docker image prune -a`.
+    /// Returns true if an observed image of the release lacks its tag, as after `docker image prune
+    /// -a`.
     pub fn are_incomplete(&self, record: &Record, observation: &Observation) -> bool {
         observation.observed.images.values().any(|image| {
             let id = image.local_id.as_deref().unwrap_or_default();
@@ -59,6 +60,7 @@ impl<'c> SecondTags<'c> {
     }
 
     /// Tags the images that the `record` needs, and no others. The next run repeats what fails.
+    /// Does nothing unless the service or one of its compose services has `mode: "apply"`.
     pub fn update(&self, service: &Service, record: &mut Record) {
         let acts = |name: &str| service.for_compose_service(name).mode == Mode::Apply;
         if (service.policy.mode == Mode::Apply || service.per_service.keys().any(|name| acts(name)))
@@ -79,14 +81,15 @@ impl<'c> SecondTags<'c> {
         if !self.clients.info().is_some_and(|info| info.containerd_store()) {
             return Ok(());
         }
-        let mut present = self.list()?;
+        // Each needed tag is taken off this list, so the tags that remain are the ones to remove.
+        let mut unclaimed = self.list()?;
         let needed = record.needed_images().filter(|id| !id.is_empty()).map(str::to_owned);
         for id in needed.collect::<BTreeSet<String>>() {
-            if present.remove(&self.name(&id)).is_none_or(|tagged| tagged.0 != id) {
+            if unclaimed.remove(&self.name(&id)).is_none_or(|tagged| tagged.0 != id) {
                 self.add(&id, record)?;
             }
         }
-        for (name, id) in &present {
+        for (name, id) in &unclaimed {
             if let Err(problem) = self.remove(name, id) {
                 log::debug!("{name} stays: {problem}");
             }
@@ -107,6 +110,8 @@ impl<'c> SecondTags<'c> {
             built.at = self.clients.clock.now();
         }
         let reference = record.image_pairs().find(|pair| pair.1 == id).map(|pair| parse(pair.0));
+        // Only a name without a digest (`is_moving`) can stand for an image that was built or
+        // loaded here.
         if let Some(Ok(reference)) = reference
             && reference.is_moving()
             && reference.named().is_some_and(|tag| looks_made_here(self.clients, (tag, &image)))

@@ -74,13 +74,14 @@ impl<'a> Sizes<'a> {
             return Ok(kept);
         }
         let manifest = self.cx.clients.registry().image(image, &self.platform)?;
-        // A plan writes nothing.
+        // Only a sync stores the manifest, because `renew plan` writes nothing.
         if self.cx.worktree.repository.is_some() {
             manifests::keep(&self.cx.state, &self.key(image), &manifest);
         }
         Ok(manifest)
     }
 
+    /// The manifest of an image, if the state directory has it.
     fn kept(&self, image: &Named) -> Option<ImageManifest> {
         manifests::find(&self.cx.state, &self.key(image))
     }

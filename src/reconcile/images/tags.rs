@@ -95,8 +95,9 @@ pub fn marked_lineage(
     Ok(tags.find_map(|tag| Some(tag.strip_prefix(&prefix)?.to_owned())))
 }
 
-/// Moves the mark of a reference to an image. The engine deletes an image with its last tag, so each old
-/// mark moves to that image before it is removed.
+/// Moves the mark of a reference to the image `id`, and removes its old marks. The engine deletes
+/// an image with its last tag. So each old mark moves to `id` before it is removed, and the old
+/// image stays.
 fn mark(clients: &Clients<'_>, reference: &str, id: &str, lineage: &str) -> Result<(), Problem> {
     let prefix = mark_prefix(reference);
     let wanted = prefix.clone() + if lineage.is_empty() { OUTDATED } else { lineage };
@@ -117,6 +118,7 @@ pub fn mark_adopted(
     after: &Observation,
 ) {
     for (reference, source) in sources.own() {
+        // An image that still waits for its public name gets its mark together with that name.
         let Some(image) = after.observed.images.get(reference).filter(|it| !it.is_untagged) else {
             continue;
         };
@@ -125,6 +127,7 @@ pub fn mark_adopted(
             .find(|built| Some(&built.id) == image.local_id.as_ref() && built.lineage.is_empty());
         let may_act = service.for_compose_service(&source.key.service).mode == Mode::Apply;
         let Some(built) = unmarked.filter(|_| may_act) else { continue };
+        // `build.image_id` is the image that belongs to the present sources.
         let is_current = image.build.as_ref().is_some_and(|build| build.image_id == image.local_id);
         let lineage = if is_current { sources.lineage(reference) } else { OUTDATED.to_owned() };
         match mark(clients, reference, &built.id, &lineage) {
@@ -157,6 +160,7 @@ pub fn publish(
 /// again after the next run.
 pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after: &Observation) {
     let images = &after.observed.images;
+    // First complete the entry of each image that belongs to the present sources.
     for (reference, _) in sources.own() {
         let id = images.get(reference).and_then(|image| image.build.as_ref()?.image_id.as_ref());
         let mut all = record.images.built.get_mut(reference).into_iter().flatten();
@@ -170,22 +174,30 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
             }
         }
     }
-    let wanted = images.values().filter_map(|image| image.build.as_ref()?.image_id.as_deref());
-    let wanted: BTreeSet<&str> = wanted.collect();
-    let failed = record.quarantine.values().flat_map(|all| all.values().flatten());
-    let failed: BTreeSet<&str> = failed.map(|entry| entry.target.image_id.as_str()).collect();
-    let mut kept: BTreeSet<String> =
-        record.needed_images().chain(failed.iter().copied()).map(str::to_owned).collect();
-    kept.extend(images.values().filter_map(|image| image.local_id.clone()));
+    // Then forget the builds that nothing needs. A build stays if it belongs to the present
+    // sources, a release has it, it is in quarantine, or a declared reference names it.
+    let of_present_sources =
+        images.values().filter_map(|image| image.build.as_ref()?.image_id.as_deref());
+    let of_present_sources: BTreeSet<&str> = of_present_sources.collect();
+    let quarantined = record.quarantine.values().flat_map(|all| all.values().flatten());
+    let quarantined: BTreeSet<&str> =
+        quarantined.map(|entry| entry.target.image_id.as_str()).collect();
+    let mut needed: BTreeSet<String> =
+        record.needed_images().chain(quarantined.iter().copied()).map(str::to_owned).collect();
+    needed.extend(images.values().filter_map(|image| image.local_id.clone()));
     record.images.built.retain(|_, all| {
-        all.retain(|built| kept.contains(&built.id) || wanted.contains(built.id.as_str()));
+        all.retain(|built| {
+            needed.contains(&built.id) || of_present_sources.contains(built.id.as_str())
+        });
         !all.is_empty()
     });
+    // Last, remove the private names. One stays if it is the only name of an image that is still to
+    // be deployed.
     if !record.images.private.is_empty() {
         // The build of a killed run could still make its image, so it is ended first.
         let _builder = take_builder(cx);
         record.images.private.retain(|name| {
-            let released = release(cx.clients, name, &(&wanted - &failed));
+            let released = release(cx.clients, name, &(&of_present_sources - &quarantined));
             !released.inspect_err(|problem| log::debug!("{problem}")).unwrap_or(false)
         });
     }

@@ -28,11 +28,12 @@ use crate::sys::disk::fs::{Stamp, read_bounded, real};
 use crate::sys::disk::host_path::is_gone;
 use crate::sys::sha256::sha256;
 
-/// The largest tracked file that is compared with its old place, in memory. A larger one counts as different.
+/// The largest tracked file that is compared with its old place, in memory. A larger one counts as
+/// different.
 const COMPARED_BYTES_MAX: u64 = 8 << 20;
 
-/// Notes the vacant places of a compose service that is about to be created as git declares it. Does nothing
-/// unless its release belongs to another directory.
+/// Notes the vacant places of a compose service that is about to be created as git declares it.
+/// Does nothing unless its release belongs to another directory.
 ///
 /// # Errors
 /// Fails if git cannot list a commit.
@@ -42,6 +43,8 @@ pub fn note(
     key: &ServiceKey,
     record: &mut Record,
 ) -> Result<(), Problem> {
+    // If the project is being renamed, the record still has the old name. `elsewhere` is the other
+    // directory in which the containers of the release were created.
     let key = desired.former_key(key).unwrap_or(key.clone());
     let Some(past) = record.service(&key).filter(|past| past.elsewhere.is_some()) else {
         return Ok(());
@@ -49,13 +52,16 @@ pub fn note(
     let tracked = TrackedFiles::list(cx, past.files_commit(&record.commit))?;
     let mut vacant = BTreeMap::new();
     for (target, old, new) in moving_mounts(past) {
-        // A container on a path that `contained` does not allow would be refused, and nothing would go back.
+        // The setting `contained` limits the paths that a service may mount. If it forbids the old
+        // place, a rollback to it would be refused, and nothing would go back.
         let is_allowed = stacks.contained.as_ref().is_none_or(|limits| limits.allows_path(old));
         let is_untouched = has_only_remains(&record.pending.moves_over, &key, &new);
         if is_allowed && (is_untouched || is_vacant(Path::new(old), &new, &tracked)) {
             vacant.insert(target, VacantPlace { path: new, remains: None });
         }
     }
+    // A person has accepted that the project belongs to another directory. That consent is saved
+    // here, so that a rollback can put it back into the record.
     let mut consents = record.accepted.clone();
     consents.retain(|fingerprint| is_mismatch_of(fingerprint, &key.project));
     record.pending.moves_over.retain(|it| it.key != key);
@@ -63,11 +69,13 @@ pub fn note(
     Ok(())
 }
 
-/// Notes what a new version has left in the vacant places, once the old one is back. Whatever changes there
-/// from then on is the work of a person.
+/// Notes what a new version has left in the vacant places, once the old one is back. Whatever
+/// changes there from then on is the work of a person.
 pub fn settle(observation: &Observation, record: &mut Record) {
     let mut all = std::mem::take(&mut record.pending.moves_over);
     for MoveOver { key, vacant, .. } in &mut all {
+        // The old version is back if the newest version is that of the other directory again, and
+        // exactly its recorded containers exist.
         let is_back = !record.has_moved_over(key)
             && record.service(key).is_some_and(|it| it.containers == observation.ids_of(key));
         for place in vacant.values_mut().filter(|place| is_back && place.remains.is_none()) {
@@ -116,7 +124,8 @@ fn metadata_hash(place: &Path) -> String {
     sha256(&String::from_iter(paths.iter().map(|path| Stamp::of(path).key_text())))
 }
 
-/// Returns true if nothing was copied to the `new` place of a mount, and git does not make up for that.
+/// Returns true if nothing was copied to the `new` place of a mount, and git does not make up for
+/// that.
 ///
 /// Files that git has put there are not copied data: a folder with only a `.gitkeep` is as good as
 /// empty. A place with only such files serves the old version only if it has every file of the
@@ -130,6 +139,7 @@ fn is_vacant(old: &Path, new: &Path, tracked: &TrackedFiles<'_>) -> bool {
         return true;
     }
     let is_of_git = |path: &Path| tracked.versions(path) != [None, None];
+    // True if the new place has a substitute for this file of the old place after a rollback.
     let comes_back = |file: &Path| {
         let below = file.strip_prefix(old).unwrap_or(file);
         tracked.stands_in(&new.components().chain(below.components()).collect::<PathBuf>(), file)
@@ -167,6 +177,8 @@ impl<'c> TrackedFiles<'c> {
     /// Content other than git's counts as copied there by a person, and so can.
     fn stands_in(&self, new: &Path, old: &Path) -> bool {
         let [Some(released), target] = self.versions(new) else { return false };
+        // If the new commit changes or removes the file, the version of the release is not on disk,
+        // so only the sizes are compared.
         let Some(target) = target.filter(|it| it.oid == released.oid) else {
             return old.symlink_metadata().is_ok_and(|it| it.len() == released.size);
         };

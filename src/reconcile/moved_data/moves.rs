@@ -39,23 +39,26 @@ pub fn note(
     let services = desired.stacks.iter().flat_map(|stack| stack.services.values());
     let in_use: BTreeSet<Data> =
         services.flat_map(|it| it.mounts.declared.values()).filter_map(Data::of).collect();
-    let mut found = BTreeSet::new();
+    let mut candidates = BTreeSet::new();
+    // Find the candidates: a compose service gets new containers (`makes`), and one of its writable
+    // mounts leaves a source that no compose service declares any more.
     for new_key in changes.iter().filter(|action| action.makes()).map(|action| action.key()) {
+        // If the project is being renamed, the record still has the old name.
         let key = desired.former_key(&new_key).unwrap_or(new_key.clone());
-        let Some((past, wanted)) = record.service(&key).zip(desired.service(&new_key)) else {
+        let Some((released, wanted)) = record.service(&key).zip(desired.service(&new_key)) else {
             continue;
         };
-        for (target, from) in written(past).filter(|(_, from)| !in_use.contains(from)) {
+        for (target, from) in written(released).filter(|(_, from)| !in_use.contains(from)) {
             // If the mount has tracked files that differ between the versions, it is not treated as
             // a move: a rollback puts those files back in their old place.
             let tracked = |data: &Data| inside(&name_of(data), top).unwrap_or_default();
             let is_alike =
-                |to: &Data| past.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
+                |to: &Data| released.files.get(&tracked(&from)) == wanted.files.get(&tracked(to));
             let to = wanted.mounts.declared.get(&target).and_then(Data::of).filter(is_alike);
-            found.extend(to.map(|to| (key.service.clone(), from, to)));
+            candidates.extend(to.map(|to| (key.service.clone(), from, to)));
         }
     }
-    for (service, from, to) in found {
+    for (service, from, to) in candidates {
         let folders = [folder_of(engine, &from)?, folder_of(engine, &to)?];
         enter(&mut record.data, service, [&from, &to].map(name_of), [&folders[0], &folders[1]]);
     }
@@ -65,15 +68,16 @@ pub fn note(
 /// Records the change of a mount's source as a move if the new folder has the content of the old
 /// one, and else as a fresh start. Snapshots of the old folder follow a move.
 fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
+    // `to` is in use again, so an earlier move away from it no longer applies.
     data.moves.get_mut(&service).and_then(|moves| moves.remove(&to));
-    let Some(left) = entries(old) else { return };
+    let Some(old_names) = entries(old) else { return };
     // Half of the old names are enough, because lock files and logs come and go.
-    let has_arrived = entries(new).map_or(left.is_empty(), |arrived| {
-        !arrived.is_empty() && (&left & &arrived).len() * 2 >= left.len()
+    let has_arrived = entries(new).map_or(old_names.is_empty(), |new_names| {
+        !new_names.is_empty() && (&old_names & &new_names).len() * 2 >= old_names.len()
     });
     // If the new folder began as a fresh start, its content is no sign of a move: a version that
     // failed there has filled it by itself.
-    if !has_arrived || data.fresh_starts.contains(&to) && !left.is_empty() {
+    if !has_arrived || data.fresh_starts.contains(&to) && !old_names.is_empty() {
         data.fresh_starts.insert(to);
         return;
     }
@@ -83,12 +87,14 @@ fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, 
         copy.place = new.to_path_buf();
     }
     data.fresh_starts.remove(&to);
+    // Earlier moves that ended at `from` lead on to `to`.
     let moves = data.moves.entry(service).or_default();
     moves.values_mut().filter(|it| **it == from).for_each(|it| it.clone_from(&to));
     moves.insert(from, to);
 }
 
-/// The names in a folder, or one empty name for a file; `None` if renew may not look.
+/// The names in a folder, or one empty name for a file; `None` if renew may not look. A relative
+/// path stands for a volume without a folder, and counts as empty.
 fn entries(folder: &Path) -> Option<BTreeSet<OsString>> {
     if folder.is_relative() || is_gone(folder) {
         return Some(BTreeSet::new());
@@ -117,6 +123,8 @@ pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
                 Some((target, record.data.moves.get(name)?.get(&name_of(&from))?))
             });
             for (target, to) in moved.collect::<Vec<_>>() {
+                // A definition that renew does not know cannot be recreated, so it is not
+                // rewritten.
                 if service.is_known() && go_back(&ServiceKey::new(project, name)) {
                     redirect(service, &target, to);
                 }
@@ -129,11 +137,11 @@ pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
 pub fn left_behind(from: &Record, to: &Record) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, present) in from.services() {
-        for (target, left) in written_in_fact(present) {
+        for (target, abandoned) in written_in_fact(present) {
             let mut next = to.service(&key).into_iter().flat_map(written_in_fact);
-            if let Some((_, other)) = next.find(|(at, it)| *at == target && *it != left) {
+            if let Some((_, other)) = next.find(|(at, it)| *at == target && *it != abandoned) {
                 notes.push(format!(
-                    "{} goes back to {other}; its later writes stay in {left}",
+                    "{} goes back to {other}; its later writes stay in {abandoned}",
                     key.service
                 ));
             }
@@ -156,6 +164,7 @@ fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
     service.inputs.clear();
 }
 
+/// The writable mounts of a recorded compose service, each with its path in the container.
 fn written(past: &ServiceRecord) -> impl Iterator<Item = (String, Data)> + use<> {
     written_at(&past.definition)
 }

@@ -27,14 +27,16 @@ pub(crate) const TERMINATED: i64 = 143;
 /// The exit code that the engine gives a container whose end it did not see, as after a power cut.
 pub(crate) const ORPHANED: i64 = 255;
 
-/// The exit times of containers that were stopped on purpose, by id. They go into the record, because
-/// the engine keeps only 256 events and loses them when it restarts.
+/// The exit times of containers that were stopped on purpose, by id. They go into the record,
+/// because the engine keeps only 256 events and loses them when it restarts.
 type Stops = BTreeMap<String, DateTime<Utc>>;
 
 /// The findings about exited containers that go into the record.
 #[derive(Default)]
 pub(super) struct Notes {
     pub stopped: Stops,
+    /// The containers that renew leaves down: a tool has stopped them, or they are completed
+    /// one-shots that somebody ran again without success.
     pub left_down: Vec<LeftDown>,
 }
 
@@ -66,6 +68,8 @@ pub(super) fn state_of(
         _ => {}
     }
     let (key, id, code) = (container.key(), &exited.id.0, exited.exit_code);
+    // An attempt is the record's note of a begun change, and `before` lists the containers that it
+    // replaces. One that has neither ended nor been begun by this run was interrupted.
     let attempt = record.attempt(&key).filter(|attempt| attempt.before.contains(id));
     if attempt.is_some_and(|attempt| !attempt.ended && !attempt.begun_now)
         || record.data.stopped.contains(&key)
@@ -80,9 +84,11 @@ pub(super) fn state_of(
         notes.left_down.extend(left_down(&key.service, &exited, Some(tool)));
         return Ok(ContainerState::Suspended(tool));
     }
+    // A one-shot that has completed stays completed. If its container shows a failure, somebody
+    // else has run it again.
     let declared = desired.service(&key);
     if declared.is_some_and(|service| service.lifetime == Lifetime::OneShot)
-        && record.service(&key).is_some_and(|past| has_completed(past, id))
+        && record.service(&key).is_some_and(|release| has_completed(release, id))
     {
         if code == 0 {
             return Ok(ContainerState::Exited(0));
@@ -91,8 +97,9 @@ pub(super) fn state_of(
         return Ok(ContainerState::Rerun(code));
     }
     let heal = declared.map_or(Heal::All, |service| service.policy.heal);
-    // Code 0 is the success of a one-shot and also a server's answer to `docker stop`. For other
-    // codes the cause matters only if the policy depends on it.
+    // Ask whether it was stopped on purpose only if that matters. It does for code 0, which is the
+    // success of a one-shot and also a server's answer to `docker stop`. For other codes it does
+    // unless `heal` starts every container anyway.
     let matters = code == 0 || heal != Heal::All;
     if !matters || !was_stopped(clients, &exited, &record.stopped)? {
         return Ok(ContainerState::Exited(code));
@@ -103,7 +110,8 @@ pub(super) fn state_of(
     Ok(ContainerState::Stopped(code))
 }
 
-/// Returns true if an earlier run saw this container complete.
+/// Returns true if an earlier run saw this container complete. `first_seen` is set only if the
+/// present run has written the entry.
 fn has_completed(past: &ServiceRecord, id: &str) -> bool {
     past.completed && past.first_seen.is_none() && past.containers.contains(id)
 }
@@ -168,7 +176,8 @@ pub fn was_stopped(
         // answers once that time has come.
         end = ending(engine, &inspected.id, started, finished + STOP_EVENT_DELAY)?;
     }
-    // The flag alone is also set if the kernel once killed a child process.
+    // `oom_killed` alone is no proof, since it is also set if the kernel once killed a child
+    // process.
     let lacked_memory = inspected.oom_killed && inspected.exit_code == KILLED;
     match end {
         Ending::Stopped => Ok(true),
@@ -190,6 +199,7 @@ fn looks_suspended(exited: &Inspected) -> bool {
     obeyed && StopTool::of(&exited.labels).is_some()
 }
 
+/// Returns true if a container has a health check or ports, and so is taken to be no one-shot.
 pub(super) fn is_server(seen: &Inspected) -> bool {
     seen.healthcheck.is_some() || !seen.ports.is_empty()
 }

@@ -6,6 +6,14 @@
 //! is tried in the order of its cost: the ids and hashes in the service's record, then the hash
 //! that compose computes for git's definition, and, where no hash can tell, the container's
 //! settings.
+//!
+//! The answer is one of three:
+//!
+//! - `Known`: it has the recorded definition. This is also the answer if renew cannot tell.
+//! - `Declared`: somebody else made it from what git declares.
+//! - `Foreign`: somebody else made it from another definition.
+//!
+//! The `joins` of a container name the containers whose namespaces or volumes it shares.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,6 +51,8 @@ pub fn definition_of(
     container: &Container,
     joins: &[Join],
 ) -> Result<Definition, Problem> {
+    // Git adds this compose service, and the last run has held it back. So there is no release to
+    // compare its container with.
     if record.awaits_first_start(&container.key()) {
         return Ok(made_from(cx, stacks, None, container, joins));
     }
@@ -50,12 +60,15 @@ pub fn definition_of(
     let Some(known) = known.filter(|it| !it.containers.contains(&container.id.0)) else {
         return Ok(Definition::Known);
     };
+    // The id is not on record. Ask compose if the hash is not on record either, or if the container
+    // lacks the decrypted files of the recorded definition, whose paths no hash covers.
     let label = container.config_hash.as_deref().unwrap_or_default();
     if !known.labels.contains(label) || !opened::are_mounted(&known.definition, &container.mounts) {
         return Ok(made_from(cx, stacks, Some(known), container, joins));
     }
-    // The definition of the recorded container is unknown, and the hash does not cover the content
-    // of configs and secrets. So the same hash may stand for that definition or for git's.
+    // renew took over a container whose definition it does not know, and this one has the same
+    // hash. The hash does not cover the content of configs and secrets, so it may stand for that
+    // unknown definition or for git's.
     if !known.is_known() && !given_files::of_definition(&known.definition).is_empty() {
         return Ok(match made_from(cx, stacks, None, container, joins) {
             Definition::Declared => Definition::Declared,
@@ -68,7 +81,8 @@ pub fn definition_of(
     Ok(made_from(cx, stacks, Some(known), container, joins))
 }
 
-/// Returns true unless a container has other configs or secrets than a `definition`. An orphan is not read.
+/// Returns true unless a container has other configs or secrets than a `definition`. A container
+/// that git no longer declares is not read.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -82,8 +96,8 @@ pub fn has_files(
     Ok(read_back::differences(cx, stack, definition, container)?.is_empty())
 }
 
-/// Asks compose whether a container that renew did not create has the declared definition, or else that of
-/// the `release`.
+/// Asks compose whether a container that renew did not create has the declared definition, or else
+/// that of the `release`.
 pub fn made_from(
     cx: &Context<'_>,
     stacks: &Stacks,
@@ -108,6 +122,9 @@ fn compare(
         return Ok(Definition::Known);
     };
     let definition = stack.model().definition(service);
+    // First check what no hash covers. The container must mount git's decrypted files, and have the
+    // configs and secrets of git or of the release. `release` stays a candidate only if it has
+    // those of the release.
     if !opened::are_mounted(&definition, &container.mounts) {
         return Ok(Definition::Foreign);
     }
@@ -117,6 +134,7 @@ fn compare(
         _ if has_declared_files => None,
         _ => return Ok(Definition::Foreign),
     };
+    // For some compose services, `up` adds mounts or variables that no definition shows.
     if !likeness::is_comparable(service) {
         return Ok(Definition::Known);
     }
@@ -124,6 +142,8 @@ fn compare(
     // With `volumes_from` the hash covers the parent's id, and compose cannot be asked for that.
     let has_volumes_from = joins.iter().any(|join| join.shared == Shared::Volumes);
     let is_hashable = !has_volumes_from && stack.unhashable_key(name).is_none();
+    // An equal hash is proof. A different hash is proof only if it can be trusted, which it cannot
+    // if another version of compose made the container, for example. Then the settings decide.
     let found = if is_hashable && has_declared_hash(cx, stack, container, joins)? {
         Definition::Declared
     } else if !is_hashable || stack.may_hash_otherwise(container) {
@@ -134,7 +154,8 @@ fn compare(
     if found != Definition::Declared || has_declared_files {
         return Ok(found);
     }
-    // It has the settings of git, and the configs and secrets of the release.
+    // It has the settings of git, and the configs and secrets of the release. So it is the release,
+    // provided that the release has the same settings as git.
     let is_release = release.is_some_and(|it| it.definition["service"] == definition["service"]);
     Ok(if is_release { Definition::Known } else { Definition::Foreign })
 }
@@ -152,9 +173,9 @@ fn has_declared_hash(
     Ok(hashes.iter().any(|all| all.get(name) == container.config_hash.as_ref()))
 }
 
-/// Judges a container by its settings. If those fit both the release and another declared definition, the
-/// two differ in something that no container shows, such as a hook. It counts as the release then, so that
-/// the change is still made.
+/// Judges a container by its settings. They may fit both the release and git's changed definition,
+/// if the two differ only in something that no container shows, such as a hook. The container then
+/// counts as the release, so that the change is still made.
 fn by_likeness(
     cx: &Context<'_>,
     (stack, service): (&Stack, &Value),
@@ -164,17 +185,17 @@ fn by_likeness(
     let Some(shown) = Shown::read(cx.clients.engine()?, container)? else {
         return Ok(Definition::Known);
     };
-    let has = |definition: &Value, image: &str| {
+    let fits = |definition: &Value, image: &str| {
         let keys = likeness::differences(definition, &shown);
         log::debug!("{} differs from a definition in {keys:?}", container.name);
         keys.is_empty() && shown.image_ref() == image
     };
     let declared = stack.model().definition(service);
     let image = stack.model().image(&container.compose_service, service);
-    let earlier = release.filter(|it| it.definition != declared || it.image != image);
-    Ok(if earlier.is_some_and(|it| has(&it.definition, &it.image)) {
+    let other_release = release.filter(|it| it.definition != declared || it.image != image);
+    Ok(if other_release.is_some_and(|it| fits(&it.definition, &it.image)) {
         Definition::Known
-    } else if has(&declared, &image) {
+    } else if fits(&declared, &image) {
         Definition::Declared
     } else {
         Definition::Foreign
@@ -217,8 +238,8 @@ pub fn hashes_of(
     Ok([whole, hashes(&model)?])
 }
 
-/// Writes into a model whose namespaces a compose service has joined, by replacing `service:NAME`
-/// with `container:ID`. Compose does the same before it hashes.
+/// Names in a model the containers whose namespaces a compose service has joined, by replacing
+/// `service:NAME` with `container:ID`. Compose does the same before it hashes.
 pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
     let Some(service) = model["services"].get_mut(service) else { return };
     for join in joins {

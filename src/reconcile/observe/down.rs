@@ -20,16 +20,19 @@ pub(super) fn patience(
     record: &Record,
     now: DateTime<Utc>,
 ) -> Patience {
-    let rests = |key: DelayKey<'_>| record.delays.find(key).is_some_and(|delay| now < delay.until);
+    let is_in_backoff =
+        |key: DelayKey<'_>| record.delays.find(key).is_some_and(|delay| now < delay.until);
     for stack in &desired.stacks {
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
             let states = facts.iter().filter(|fact| fact.belongs_to(&key)).map(|fact| fact.state);
-            // A server without a restart policy counts as a one-shot too, but never completes.
+            // Only a compose service of the release is healed, and not if it is a completed
+            // one-shot. A server without a restart policy counts as a one-shot too, but never
+            // completes.
             let is_one_shot = declared.lifetime == Lifetime::OneShot;
             if record.service(&key).is_some_and(|past| !(is_one_shot && past.completed))
-                && !rests(DelayKey::Service(&key))
-                && !rests(DelayKey::Image(&declared.image))
+                && !is_in_backoff(DelayKey::Service(&key))
+                && !is_in_backoff(DelayKey::Image(&declared.image))
                 && lacks_a_replica(declared, states)
             {
                 return Patience::Short;
@@ -39,10 +42,12 @@ pub(super) fn patience(
     Patience::Long
 }
 
+/// Returns true if a container is down or missing, and the `heal` setting lets renew bring it back.
 fn lacks_a_replica(
     declared: &DesiredService,
     states: impl Iterator<Item = ContainerState>,
 ) -> bool {
+    // renew only reports on this compose service, and changes nothing.
     if declared.policy.changes == Changes::Observed {
         return false;
     }

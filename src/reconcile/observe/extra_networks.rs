@@ -20,8 +20,8 @@ use crate::state::record::extra_network::{ExtraNetwork, Heir};
 /// The places of the fixed addresses in the settings of an endpoint.
 const ADDRESSES: [&str; 2] = ["/IPAMConfig/IPv4Address", "/IPAMConfig/IPv6Address"];
 
-/// Lists the networks of a container that neither compose nor its release has given it. Makes no request if
-/// it has only those of the release.
+/// Lists the networks of a container that neither compose nor its release has given it. Makes no
+/// request if it has only those of the release.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -42,6 +42,8 @@ pub fn find(
     if others.iter().all(|name| matches!(*name, "host" | "none")) {
         return Ok(Vec::new());
     }
+    // `first` is the network in which the container was created. `added` has those that somebody
+    // other than compose has added.
     let Endpoints { first, mut added } = Endpoints::read(engine, container)?;
     added.retain(|name, _| others.contains(name.as_str()));
     let extras = added.into_iter().map(|(name, settings)| ExtraNetwork {
@@ -68,7 +70,7 @@ pub enum Fate {
     Declared,
     /// The definition has another `network_mode`.
     OtherMode,
-    /// `contained` does not allow it.
+    /// The service's `contained` setting, which limits what its containers may use, forbids it.
     Forbidden,
     /// The engine no longer has it.
     Gone,
@@ -103,6 +105,8 @@ impl Fate {
         if networks.contains(&extra.name) {
             return Some(Fate::Declared);
         }
+        // `beside` is the network in which the old container was created. A `network_mode` that
+        // does not ask for it is a change of mode.
         let has_mode = service["network_mode"].is_string();
         (has_mode && !networks.contains(&extra.beside)).then_some(Fate::OtherMode)
     }

@@ -27,7 +27,7 @@ use crate::state::{Record, StateDir};
 use examination::{Depth, as_listed, examine};
 use waived_checks::waiver_of;
 
-/// Looks at the services of this host. One whose record cannot be read is left out.
+/// Polls the services of this host. One whose record cannot be read is left out.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -41,9 +41,15 @@ pub(crate) fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<Engi
     let (state, mut sight) = (StateDir::at(&config.state_dir), EngineSight::new());
     for name in config.here().map(|service| service.name.to_string()) {
         let Ok(record) = state.record(&name) else { continue };
-        let own = record.projects.keys().chain(record.attempts.keys()).chain(record.left.keys());
-        let containers = BTreeSet::from_iter(own).into_iter().filter_map(|it| projects.get(it));
+        // The containers of a service are in the compose projects of its release, of its unfinished
+        // changes (`attempts`) and of its orphans (`left`).
+        let project_names =
+            record.projects.keys().chain(record.attempts.keys()).chain(record.left.keys());
+        let containers =
+            BTreeSet::from_iter(project_names).into_iter().filter_map(|it| projects.get(it));
+        // `Present` inspects only the containers that are down or have just started.
         let mut service = of_service(clients, &record, containers.flatten(), Depth::Present)?;
+        // Note the volumes that exist with another driver or other options than the release has.
         for (volume, declared) in own_volumes(&record) {
             let made = volumes.as_ref().map_err(Problem::clone)?.get(volume);
             let keys = made.map(|made| differences(declared, made)).filter(|it| !it.is_empty());
@@ -54,7 +60,8 @@ pub(crate) fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<Engi
     Ok(sight)
 }
 
-/// Inspects the containers of every compose service in the record.
+/// Inspects the containers of every compose service in the record. `Depth::Past` includes those
+/// that run, and so also finds restarts that are over.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -79,6 +86,8 @@ pub(crate) fn of_service<'c>(
     depth: Depth,
 ) -> Result<ServiceSight, Problem> {
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
+    // Examine each container. A half-made replacement or an old container that is on its way out
+    // counts only while it runs.
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
     let mut sight = ServiceSight::default();
     for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
@@ -86,9 +95,12 @@ pub(crate) fn of_service<'c>(
         sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
         sight.waived.extend(waiver_of(record, container).map(|it| (container.key(), it)));
     }
+    // Sum up each compose service. `past` is its entry in the release.
     for (key, examined) in all {
         let (past, of_each) =
             (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
+        // A missing container is an incident only if the release had one. A one-shot whose
+        // container a restore has removed (`is_undone`) is no incident.
         let had_container = past.is_some_and(|past| {
             past.replicas > 0 && !past.containers.is_empty() && !record.data.is_undone(&key, past)
         });
@@ -108,8 +120,9 @@ pub(crate) fn of_service<'c>(
     Ok(sight)
 }
 
-/// The image id and the compose hash of a running container, if it is a *stranger*: the release
-/// neither lists the container nor has both its image and its hash.
+/// The image id and the compose hash of a running container, if it is a *stranger*: one that renew
+/// has not verified. A container is verified if the release lists its id, or has both its image and
+/// its hash.
 pub(crate) fn as_stranger(record: &Record, container: &Container) -> Option<String> {
     let past = record.service(&container.key())?;
     let (image, hash) =

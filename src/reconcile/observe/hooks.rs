@@ -21,6 +21,7 @@ use crate::problem::Problem;
 pub fn running(engine: &Engine, project: &str) -> Result<Vec<Container>, Problem> {
     let mut running = Vec::new();
     for hook in engine.hooks(project)? {
+        // A container with the `HOOK` label is a hook. One without it may be a plain `docker run`.
         if matches!(hook.state, State::Running | State::Paused)
             && (hook.labels.contains_key(HOOK) || !is_plain_run(engine, &hook)?)
         {
@@ -37,7 +38,7 @@ pub fn is_disturbed_by(hook: &Container, needs: &BTreeSet<ServiceKey>, action: &
         || (action.step == Step::Recreate || action.restarts()) && needs.contains(&action.key())
 }
 
-/// Returns true if a hook that was `created` then has had the time that a run gives it.
+/// Returns true if a hook has outlasted the time that a run gives it, or its age is unknown.
 pub fn is_overdue(service: &Service, created: Option<DateTime<Utc>>, now: DateTime<Utc>) -> bool {
     let age = created.and_then(|created| (now - created).abs().to_std().ok());
     age.is_none_or(|age| age >= service.timeouts.up + service.verify.timeout)

@@ -4,6 +4,9 @@
 //! reference, asks the registry whether the tag has moved, and checks that the image is made for
 //! the wanted platform. Docker's two image stores, the classic one and containerd's, treat ids and
 //! digests differently, which accounts for most special cases here. Nothing is pulled.
+//!
+//! The result is one `ImageFact` per reference. Its `meant` is the digest that the tag has in the
+//! registry. An *index* is the registry's list of the images of one tag, one for each platform.
 
 pub mod aging;
 pub mod builds;
@@ -45,6 +48,7 @@ impl ImageScan<'_> {
         record: &Record,
     ) -> Result<BTreeMap<String, ImageFact>, Problem> {
         let ImageScan { clients, service, aging, containers } = *self;
+        // List the references, each with whether its registry is due to be asked.
         let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
         let now = clients.clock.now();
         for declared in desired.stacks.iter().flat_map(|stack| stack.services.values()) {
@@ -55,7 +59,7 @@ impl ImageScan<'_> {
             };
             *wanted.entry(&declared.image).or_default() |= due && !declared.build;
         }
-        // A compose service that runs a base image decides if its tag may move.
+        // Add the base images. If a compose service runs one itself, its policy above decides.
         for (name, check) in bases {
             wanted.entry(name).or_insert(*check == ImageCheck::Registry);
         }
@@ -67,6 +71,7 @@ impl ImageScan<'_> {
         for (name, is_due) in wanted {
             let reference = parsed.get(name);
             let image = reference.and_then(|r| local.get(r)).and_then(Option::as_ref);
+            // Describe the local image. One that renew has pulled and not tagged yet comes first.
             let waiting = waiting_image(clients, desired, record, name, image)?;
             let image = waiting.as_ref().or(image);
             let users = || containers_declaring(name, desired, containers);
@@ -75,32 +80,37 @@ impl ImageScan<'_> {
                 fact.local_id = Some(image.id.0.clone());
                 fact.aliases = aliases(clients, image, users())?;
                 fact.digests = digests_of(image, record);
+                // Only an image of the containerd store has such a digest, which is also its id.
                 if image.unproven_digest().is_some() {
                     fact.containerd_tags = image.repo_tags.iter().cloned().collect();
                 }
             }
-            // The digest of a missing image matters only if it could be quarantined, a base, or approved.
-            let ask = is_due
+            // Compare a tag with its registry. A missing image is pulled anyway, so its digest
+            // matters only if it could be quarantined, is a base image, or needs an approval.
+            let is_worth_asking = is_due
                 && (image.is_some()
                     || !record.quarantine.is_empty()
                     || bases.contains_key(name)
                     || service.asks_approval());
             if let Some(named) =
-                reference.filter(|it| ask && it.is_moving()).and_then(Reference::named)
+                reference.filter(|it| is_worth_asking && it.is_moving()).and_then(Reference::named)
             {
                 // While the update waits for a lease slot (its turn among several hosts), the image
                 // may fail on another host and be replaced. So no cached answer is used.
-                let is_waiting = service.lease.is_some()
+                let may_await_lease = service.lease.is_some()
                     && users().any(|it| image.is_some_and(|image| image.id != it.image_id));
                 let mut age_max =
-                    if is_waiting { Duration::ZERO } else { service.image_check_every };
+                    if may_await_lease { Duration::ZERO } else { service.image_check_every };
+                // Once the wait for `image_min_age` has ended, only an answer from after that
+                // counts.
                 if let Some(at) = aging.wait_ended_at(name, record, now) {
                     age_max = age_max.min((now - at).to_std().unwrap_or_default());
                     clients.fallback.not_before.borrow_mut().insert(named.clone(), at);
                 }
                 compare_with_registry(clients, (named, image), age_max, record, &mut fact);
             }
-            // A digest that an earlier pull did not deliver is not available to this engine.
+            // An earlier pull did not deliver this digest, as happens behind a lagging cache. The
+            // tag counts as unmoved until the back-off ends.
             if let (Some(here), Some(meant), Registry::Newer) =
                 (&fact.local_id, &fact.meant, &fact.registry)
                 && record.images.is_withheld(name, meant, here, now)
@@ -153,8 +163,8 @@ fn versions<'c>(
     old.into_iter().filter_map(|id| Some((id.clone(), claims(new).after(claims(id))?))).into_map()
 }
 
-/// The registry digests of an image. The classic store leaves the digest of an index with the
-/// platform that was pulled first, so the record has those of a second one.
+/// The registry digests of an image. If two platforms of an index are pulled, the classic store
+/// gives the digest only to the first. The digests of the second come from the record.
 fn digests_of(image: &Image, record: &Record) -> BTreeSet<String> {
     if !image.repo_digests.is_empty() || !record.images.from_registry.contains(image.id.as_str()) {
         return image.repo_digests.iter().cloned().collect();
@@ -167,7 +177,8 @@ fn local_images(
     clients: &Clients<'_>,
     references: Vec<Reference>,
 ) -> Result<BTreeMap<Reference, Option<Image>>, Problem> {
-    // A listing makes the engine go through all its images, which pays only for several at once.
+    // A listing makes the engine go through all its images, which pays only for several at once. It
+    // is also skipped if this run uses a poll of the engine that several runs share.
     if references.len() > 1 && clients.round.engine_poll().is_none() {
         return Ok(clients.engine()?.images(&references)?);
     }
@@ -188,8 +199,9 @@ fn containers_declaring<'c>(
     })
 }
 
-/// Other image ids of containers that were created from one of the manifests of `image`.
-/// Makes no request if all ids equal that of `image`.
+/// Other ids under which the `containers` run the same image. In the containerd store the id is
+/// that of the index, so it changes even if only another platform got a new image. Makes no request
+/// if all ids equal that of `image`.
 fn aliases<'c>(
     clients: &Clients<'_>,
     image: &Image,
@@ -234,6 +246,7 @@ fn compare_with_registry(
     record: &Record,
     fact: &mut ImageFact,
 ) {
+    // A missing image has just been pulled. The registry can wait until its containers run.
     if clients.take_just_pulled(tag) {
         return;
     }
@@ -249,6 +262,7 @@ fn compare_with_registry(
         fact.digests.extend(meant.clone().filter(|meant| is_here(clients, meant).unwrap_or(false)));
     }
     let is_same = meant.as_ref().is_some_and(|meant| fact.digests.contains(meant));
+    // A local image that differs means a moved tag only if it came from the registry too.
     let origin = match image.filter(|_| !is_same) {
         Some(image) => origin::of(clients, (tag, image), &answer, age_max, &record.images),
         None => Origin::Registry,
@@ -282,11 +296,14 @@ pub(super) fn find_lacking_platforms(
             let Some(id) = fact.local_id.clone() else { continue };
             let key = ServiceKey::new(&stack.project, name);
             let (platform, past) = (declared.policy.platform.as_deref(), record.service(&key));
+            // `past` is the compose service in the release. If it has the same platform, its image
+            // is known to suit.
             if let Some(past) = past.filter(|past| platform_of(past) == platform) {
                 if past.image_id == id {
                     continue;
                 }
-                // The same index under another id: somebody has pulled it for another platform.
+                // The same index under another id: somebody has pulled it for another platform. The
+                // compose service keeps the image of its release until renew has pulled the tag.
                 if !past.image_digests.is_disjoint(&fact.digests)
                     && is_here(clients, &past.image_id)?
                 {
@@ -295,7 +312,8 @@ pub(super) fn find_lacking_platforms(
                     continue;
                 }
             }
-            // A change of the platform that failed has left its image under the tag.
+            // A failed change of the platform may have left its image under the tag. Passing that
+            // version to `suits` gets the image checked even if git names no platform.
             let failed = record.last_quarantine(&key).map(|entry| &entry.target);
             let failed = failed.filter(|it| it.image_id == id && platform_of(it).is_some());
             if !suits(clients, &id, platform, failed.or(past))? {

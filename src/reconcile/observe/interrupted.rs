@@ -35,55 +35,71 @@ pub fn apply_attempts(
     for (project, services) in &record.attempts {
         for (name, attempt) in services {
             let key = ServiceKey::new(project, name);
-            let now: Vec<&Container> = containers
+            let present: Vec<&Container> = containers
                 .iter()
                 .filter(|c| c.belongs_to(&key) && !is_temporary(&c.name))
                 .collect();
-            let all_from_attempt = now.iter().all(|container| {
-                let from = container.config_files.as_deref().unwrap_or_default();
+            // For each container the first matching arm decides. `labels` are the config hashes
+            // that stand for the goal.
+            let all_from_attempt = present.iter().all(|container| {
+                let compose_files = container.config_files.as_deref().unwrap_or_default();
                 let labels = &attempt.goal.labels;
                 match &container.config_hash {
+                    // The container is older than the attempt.
                     _ if attempt.before.contains(&container.id.0) => false,
+                    // Somebody has started this version by hand, and the container has its hash.
                     Some(hash) if attempt.by_hand && labels.contains(hash) => true,
+                    // `renew retry` has made the attempt from a quarantined version. Its goal has
+                    // no definition to compare with.
                     _ if attempt.is_reopened() => {
                         let origin = made_from(container, &attempt.goal);
                         shows_goal(container, origin, &attempt.goal, record.service(&key))
                     }
                     _ if attempt.goal.containers.contains(&container.id.0) => true,
+                    // The container lacks the decrypted files of the goal.
                     _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
-                    _ if Path::new(from).starts_with(models) => true,
-                    _ if files.contains(from) && attempt.begun_now => true,
+                    // renew made it: from its own folder, or from the repository in this very run.
+                    _ if Path::new(compose_files).starts_with(models) => true,
+                    _ if files.contains(compose_files) && attempt.begun_now => true,
+                    // From here on, somebody else may have made it, so its content must match.
                     _ if !has_files(container, &attempt.goal) => false,
-                    Some(hash) if files.contains(from) && labels.contains(hash) => true,
-                    _ if files.contains(from) && labels.is_empty() => {
+                    Some(hash) if files.contains(compose_files) && labels.contains(hash) => true,
+                    _ if files.contains(compose_files) && labels.is_empty() => {
                         made_from(container, &attempt.goal) != Definition::Foreign
                     }
-                    // Compose by hand has created the same version anew.
+                    // `docker compose up` by hand may have created the same version anew. That
+                    // counts only if the attempt has not ended in a failure.
                     _ => {
                         !attempt.ended
                             && made_from(container, &attempt.goal) == Definition::Declared
                     }
                 }
             });
-            if now.is_empty() || !all_from_attempt {
-                // What a failed rollback has left has passed no check either.
-                if attempt.is_reopened() && now.iter().any(|it| !attempt.before.contains(&it.id.0))
+            if present.is_empty() || !all_from_attempt {
+                // After `renew retry`, a new container may be one that a failed rollback has left.
+                // It has passed no check either.
+                if attempt.is_reopened()
+                    && present.iter().any(|it| !attempt.before.contains(&it.id.0))
                 {
                     unproven.insert(key);
                 }
                 continue;
             }
-            let mut done = attempt.goal.clone();
-            done.containers = now.iter().map(|c| c.id.0.clone()).collect();
-            done.labels = now.iter().filter_map(|c| c.config_hash.clone()).collect();
-            done.image_id = now.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
+            // The attempt took effect. Enter its goal, completed by what the containers show.
+            let mut as_released = attempt.goal.clone();
+            as_released.containers = present.iter().map(|c| c.id.0.clone()).collect();
+            as_released.labels = present.iter().filter_map(|c| c.config_hash.clone()).collect();
+            as_released.image_id =
+                present.first().map(|c| c.image_id.0.clone()).unwrap_or_default();
             // If the compose service has kept its image, there may be no tag left that names it, so
             // the digests are carried over from the release.
-            if let Some(past) = record.service(&key).filter(|past| past.image_id == done.image_id) {
-                done.image_digests.clone_from(&past.image_digests);
+            if let Some(past) =
+                record.service(&key).filter(|past| past.image_id == as_released.image_id)
+            {
+                as_released.image_digests.clone_from(&past.image_digests);
             }
             let project_record = settled.projects.entry(project.clone()).or_default();
-            project_record.services.insert(name.clone(), done);
+            project_record.services.insert(name.clone(), as_released);
             unproven.insert(key);
         }
     }

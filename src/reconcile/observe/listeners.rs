@@ -38,6 +38,8 @@ pub fn poll(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight
         sight.listened.own = open.iter().map(Socket::port).collect();
         return Ok(Some(sight));
     }
+    // The namespace is shared, so find out who holds each socket. `Holds::Perhaps` means that renew
+    // cannot tell, which is always so for the other users of the host's network.
     let own = OpenSockets::of(container.id.as_str());
     let others = Vec::from_iter(siblings.iter().map(|it| (it, OpenSockets::of(it.id.as_str()))));
     for socket in &open {
@@ -46,6 +48,8 @@ pub fn poll(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight
         let ports = match (own.holds(socket), by_others) {
             (Holds::No, _) | (Holds::Perhaps, Holds::Yes) => continue,
             (Holds::Yes, _) | (Holds::Perhaps, Holds::No) => &mut sight.listened.own,
+            // The port is this client's or a sibling's. Those siblings are noted, so that the port
+            // is not required while one of them is down.
             (Holds::Perhaps, Holds::Perhaps) if is_client => {
                 let rivals = others.iter().filter(|(_, theirs)| theirs.holds(socket) != Holds::No);
                 sight.listened.siblings.extend(rivals.map(|(sibling, _)| sibling.name.clone()));
@@ -64,6 +68,7 @@ pub fn siblings(clients: &Clients<'_>, of: &Inspected) -> Result<Vec<Container>,
     let provider = provider_of(of).unwrap_or(of.id.as_str());
     let mut found = Vec::new();
     for other in engine.running_containers()? {
+        // A client has no networks of its own, so only such containers need an inspection.
         let is_inside = other.id.as_str() == provider
             || other.networks.is_empty()
                 && engine.inspect(&other.id)?.is_some_and(|it| provider_of(&it) == Some(provider));

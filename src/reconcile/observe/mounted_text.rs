@@ -13,8 +13,8 @@ use crate::sys::disk::fs::text_or_empty;
 const FILES_MAX: usize = 200;
 const BYTES_MAX: u64 = 1 << 18;
 
-/// The lines of the first small files in these `mounts`, without comments. Reading a file of the kernel can
-/// have an effect, so those are left out.
+/// The lines of the first small files in these `mounts`, without comments. Reading a file of the
+/// kernel can have an effect, so those are left out.
 pub fn mounted_text<'m>(mounts: impl Iterator<Item = &'m ContainerMount>) -> String {
     let mut paths = Vec::from_iter(mounts.map(|it| PathBuf::from(&it.source)));
     let mut lines = Vec::new();

@@ -48,7 +48,8 @@ pub fn observed(
     found
 }
 
-/// The host paths of the writable `mounts` of a container in whose place git has `declared` something else.
+/// The host paths of those writable bind `mounts` for which git has `declared` another source at
+/// the same place in the container.
 pub fn given_another_source(
     mounts: &[engine::ContainerMount],
     declared: &Mounts,
@@ -89,6 +90,7 @@ pub fn add_image_volumes(
         for (name, service) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
             let Some(fact) = images.get_mut(&service.image) else { continue };
+            // A compose service that is pinned keeps its present image, and does not get this one.
             let new_id = fact.local_id.as_ref().filter(|_| fact.pinned_for(&key).is_none());
             let Some(new_id) = new_id else { continue };
             let own = containers.iter().filter(|container| container.belongs_to(&key));
@@ -96,9 +98,12 @@ pub fn add_image_volumes(
                 matches!(mount.source, MountSource::Anonymous(_))
                     && !service.mounts.declared.contains_key(&mount.target)
             });
-            // The data outlasts a container that was removed.
-            let ran = own.filter(|c| c.state != ContainerState::Absent).map(|c| &c.image_id).next();
-            let old_id = ran.or(record.service(&key).map(|past| &past.image_id));
+            // The old image is that of the container. The data outlasts a container that was
+            // removed, so without one it is the image of the release. An alias is the same image
+            // under another id.
+            let container_image =
+                own.filter(|c| c.state != ContainerState::Absent).map(|c| &c.image_id).next();
+            let old_id = container_image.or(record.service(&key).map(|past| &past.image_id));
             let old_id = old_id.filter(|id| *id != new_id && !fact.aliases.contains(*id));
             if let Some(old_id) = old_id.filter(|_| !service.mounts.declared.is_empty())
                 && let Some(volumes) = volumes_of(clients, old_id)?

@@ -81,9 +81,11 @@ pub fn lost_by(
     joins: &[Join],
 ) -> Result<Vec<String>, Problem> {
     let known = record.service(&container.key());
+    // `Known` means that the container has the recorded definition.
     if let (Definition::Known, Some(known)) = (definition, known) {
         return lost(cx.clients, &known.definition, &known.apart, container);
     }
+    // Otherwise compare it with git, unless it was made from some other (`Foreign`) definition.
     let found = declared(&stacks.list, &container.key());
     let Some((stack, service)) = found.filter(|_| definition != Definition::Foreign) else {
         return Ok(Vec::new());

@@ -47,7 +47,8 @@ impl StoppedOrphans {
         self.stage(container).is_some() && !is_down(container)
     }
 
-    /// Returns true if nothing is left to do to keep a container down.
+    /// Returns true if nothing is left to do to keep a container down. `Changing` means that renew
+    /// has not finished stopping it, or has begun to start it again.
     pub fn is_at_rest(&self, container: &Container) -> bool {
         self.is_down(container) && self.stage(container) != Some(Stage::Changing)
     }
@@ -72,6 +73,7 @@ impl StoppedOrphans {
             let is_owed = match fact.state {
                 _ if declared.contains(&key) => self.is_down(container),
                 ContainerState::Exited(_) if has_completed => false,
+                // The record does not know it, and it has either succeeded or counts as missing.
                 ContainerState::Exited(0) | ContainerState::Absent if past.is_none() => false,
                 // The release still lists it, so the run that stopped it was interrupted before it
                 // recorded a new release.
@@ -84,7 +86,8 @@ impl StoppedOrphans {
     }
 }
 
-/// Returns true for a container of any service that renew has stopped as an orphan, and that does not run.
+/// Returns true for a container of any service that renew has stopped as an orphan, and that does
+/// not run.
 pub fn is_stopped_orphan(state: &StateDir, container: &Container) -> bool {
     is_down(container) && stopped_orphans::load(state, &container.id.0).is_some()
 }

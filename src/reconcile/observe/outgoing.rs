@@ -17,7 +17,10 @@ pub fn is_outgoing(container: &Container, all: &[Container]) -> bool {
     }
 }
 
-/// Returns true for an outgoing container that still serves, and whose successor is being rolled back.
+/// Returns true for an outgoing container that still serves, and whose successor is being rolled
+/// back. The record then has no open change (attempt) for it, and has the failed version in
+/// quarantine. That entry `holds` unless the failed version is deployed again because the old one
+/// failed too.
 pub(super) fn returns(container: &Container, record: &Record) -> bool {
     let key = container.key();
     Outgoing::of(container) == Some(Outgoing::Serving)
@@ -32,6 +35,8 @@ fn has_successor(container: &Container, all: &[Container]) -> bool {
     let key = container.key();
     let at = |stage| all.iter().filter(move |it| Outgoing::of(it) == stage);
     let old = || at(Some(Outgoing::Serving)).filter(|it| it.belongs_to(&key));
+    // A container with its usual name is a successor if it has the replica number of a renamed one,
+    // or is newer than all the renamed ones.
     at(None).filter(|it| it.belongs_to(&key)).any(|new| {
         old().any(|old| old.number == new.number) || old().all(|old| old.created < new.created)
     })

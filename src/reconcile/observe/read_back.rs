@@ -1,11 +1,11 @@
 //! Compares the configs and secrets of a container with those of a definition. Changes nothing.
 //!
-//! Compose's hash has only their names, so `up` with other variables makes a container with the right hash
-//! and the wrong content. Only containers whose ids are not on record are read.
+//! Compose's hash has only their names, so `up` with other variables makes a container with the
+//! right hash and the wrong content. Only containers whose ids are not on record are read.
 //!
-//! A program may edit its own config, and that says nothing about the definition. The time of the file tells
-//! the two apart: compose sends an archive, which has whole seconds, while the kernel stamps a write with a
-//! fraction.
+//! A program may edit its own config, and that says nothing about the definition. The time of the
+//! file tells the two apart: compose sends an archive, which has whole seconds, while the kernel
+//! stamps a write with a fraction.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -35,7 +35,9 @@ pub fn differences(
     definition: &Value,
     container: &Container,
 ) -> Result<BTreeSet<String>, Problem> {
-    // Another checkout has other paths for the same files, and decrypted files have a rule of their own.
+    // A mounted file is compared by its path. That works only for a container from renew's working
+    // tree, since another checkout has other paths for the same files. Decrypted files are left to
+    // `opened::are_mounted`.
     let is_from_here =
         container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()));
     let decrypted: BTreeSet<String> = opened::of_definition(definition).into_values().collect();

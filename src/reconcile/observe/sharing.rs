@@ -69,6 +69,7 @@ impl<'a> Joins<'a> {
         Ok(match shared {
             // The name still resolves, but to a newer container.
             Shared::Volumes if later(parent.created, own.created) => Joined::ParentGone,
+            // These need no running parent. `Restarts` is only `restart: true` in `depends_on`.
             Shared::Volumes | Shared::Restarts => Joined::Holds,
             _ if !parent.has_process() => Joined::ParentDown,
             _ if own.has_process() && later(parent.started_at, own.started_at) => {
@@ -101,6 +102,7 @@ impl<'a> Joins<'a> {
     }
 }
 
+/// Returns true if a compose service is declared to share a namespace or volumes.
 fn shares(service: &DesiredService) -> bool {
     service.ties.iter().any(|tie| tie.shared != Shared::Restarts)
 }

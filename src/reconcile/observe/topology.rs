@@ -1,10 +1,17 @@
-//! Forgets recorded networks and volumes whose old definition no longer matters.
+//! Brings the recorded hashes of networks and volumes up to date, so that the planner sees only
+//! conflicts that still exist. Changes only the record that it is given.
 //!
-//! The record (the service's state file) has a hash of each top-level network and volume, its
-//! *topology*. If git changes the options of the volume `data`, the existing volume still has the
-//! old ones, and the hashes tell the planner of that conflict. Once the volume is removed, or an
-//! operator has run `renew accept`, the conflict is over. So each observation first drops such
-//! entries.
+//! The record (the service's state file) has a map, `topology`, with a hash of the definition of
+//! each top-level network and volume. Its keys read `network default` or `volume data`. If git
+//! changes the options of `data`, the existing volume still has the old ones. The recorded hash
+//! then differs from git's, and the planner refuses the change.
+//!
+//! Each observation first corrects that map in two steps:
+//!
+//! - It matches volumes by their names in the engine, since git may have changed their keys in the
+//!   compose file. This step inserts, replaces and removes hashes.
+//! - It removes a hash whose conflict is over, because the network or volume is gone, or an
+//!   operator has accepted the old volume with `renew accept`.
 
 use crate::clients::Clients;
 use crate::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
@@ -13,8 +20,9 @@ use crate::problem::Problem;
 use crate::state::Record;
 use crate::sys::sha256::sha256;
 
-/// Removes redefined networks and volumes from the record if they no longer exist (compose will
-/// create them as declared), and volumes whose old definition an operator accepted.
+/// Takes both steps. The second removes the hash of a redefined network or volume that no longer
+/// exists (compose will create it as declared), and of a volume whose old definition an operator
+/// has accepted.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -29,20 +37,22 @@ pub fn forget(
     }
     let memory = record.memory();
     for stack in &desired.stacks {
+        // Each refusal is about one network or volume whose hash differs from git's.
+        // `danger.topology` is its key in the map, such as `volume data`.
         for danger in changed_topology(stack, &memory) {
-            let Some(real) = stack.real_names.get(&danger.topology) else { continue };
-            let gone = match danger.kind {
+            let Some(engine_name) = stack.real_names.get(&danger.topology) else { continue };
+            let is_over = match danger.kind {
                 DangerKind::Volume => {
                     record.accepted.contains(&danger.fingerprint)
-                        || !clients.engine()?.has_volume(real)?
+                        || !clients.engine()?.has_volume(engine_name)?
                 }
                 // A renamed network may still be in use under its old name.
                 _ => {
                     !is_in_use(&danger.topology, stack, containers)
-                        && clients.engine()?.network(real)?.is_none()
+                        && clients.engine()?.network(engine_name)?.is_none()
                 }
             };
-            if gone && let Some(project) = record.projects.get_mut(&stack.project) {
+            if is_over && let Some(project) = record.projects.get_mut(&stack.project) {
                 project.topology.remove(&danger.topology);
             }
         }
@@ -50,33 +60,41 @@ pub fn forget(
     Ok(())
 }
 
-/// Matches the recorded volumes to the declared ones by name. The record knows volumes by their
-/// keys in the compose file, and the engine by their names. Afterwards each declared volume is
-/// compared with the release's volume of the same name, whatever its key was and whatever was
-/// refused since.
+/// Rewrites the recorded hashes so that each declared volume is compared with the release's volume
+/// of the same name. The record knows volumes by their keys in the compose file, and the engine by
+/// their names.
+///
+/// If git changes the key `data` to `files` and keeps the `name:`, then `volume files` gets the
+/// hash of the release's `data`.
 pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     let Some(project) = record.projects.get_mut(&stack.project) else { return };
     let released =
         project.services.values().filter_map(|past| past.definition["volumes"].as_object());
     let released = released.flatten().filter(|(_, volume)| volume["external"] != true);
-    for (entry, real) in &stack.real_names {
-        let Some(key) = entry.strip_prefix("volume ") else { continue };
-        let namesakes = released.clone().filter(|(_, volume)| volume["name"] == **real);
-        let Some((old_key, volume)) = namesakes.max_by_key(|(old_key, _)| *old_key == key) else {
-            if released.clone().any(|(old_key, _)| old_key == key) {
+    for (hash_key, engine_name) in &stack.real_names {
+        let Some(declared_key) = hash_key.strip_prefix("volume ") else { continue };
+        // Find the release's volume of this name. Of several, prefer the one with the same key.
+        let namesakes = released.clone().filter(|(_, volume)| volume["name"] == **engine_name);
+        let Some((old_key, volume)) = namesakes.max_by_key(|(old_key, _)| *old_key == declared_key)
+        else {
+            if released.clone().any(|(old_key, _)| old_key == declared_key) {
                 // The key names another volume than before. That is a case for the check of the
                 // mounts, which refuses to leave data behind.
-                project.topology.remove(entry);
+                project.topology.remove(hash_key);
             }
             continue;
         };
+        // Enter the release's hash if the key has changed. Do so too if git declares the volume
+        // exactly as the release does, whatever was refused in between.
         let hash = sha256(&volume.to_string());
-        if old_key != key || stack.topology.get(entry) == Some(&hash) {
-            project.topology.insert(entry.clone(), hash);
+        if old_key != declared_key || stack.topology.get(hash_key) == Some(&hash) {
+            project.topology.insert(hash_key.clone(), hash);
         }
     }
 }
 
+/// Returns true if a container that has not exited belongs to a compose service that declares this
+/// `network`, which is a key such as `network default`.
 fn is_in_use(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
     containers.iter().filter(|c| c.project == stack.project && c.state != State::Exited).any(|c| {
         let service = stack.services.get(&c.compose_service);

@@ -53,6 +53,8 @@ pub fn accept(
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
     let accepted = with_preview_context(clients, request, |cx, fetch_error| {
+        // A branch that has moved back is refused for all services. It is accepted on its own,
+        // without a plan.
         if let Some(refused) =
             cx.worktree.choice.refused.as_ref().filter(|it| it.cause == Cause::BranchMovedBack)
         {
@@ -94,19 +96,26 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let lock = cx.state.lock_between_ticks(service.name.as_str())?;
     let scope = RunScope::preview(cx, service);
     let (mut target, mut record) = resolve_only(scope)?;
+    // The commit does not resolve, and the stacks are only those of an earlier run.
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
     let service = Arc::clone(&target.service);
     let observation = target.observe(scope.with(&service), &record, &[].into())?;
+    // Find the changes that git asks for (`actions`) and everything that could be refused
+    // (`found`). That includes overwriting a tracked file which a container has written.
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
     found.extend(written_files::dangers(scope, &target));
+    // A rollback may have left a change of a network undone, which the record does not show.
     let left = actions
         .iter()
         .filter_map(|it| networks::left_behind(&target.desired, &observation, &it.key()));
     let left_networks = Vec::from_iter(left);
+    // Only a refusal that stands in the way of one of these changes is accepted, with three
+    // exceptions. The first two are a project that belongs to another directory, and a written
+    // file.
     let applies = |danger: &Danger| match danger.kind {
         DangerKind::ProjectMismatch => true,
         _ if Danger::names_written_file(&danger.fingerprint) => true,
@@ -114,16 +123,19 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
         _ => left_networks.contains(danger) || actions.iter().any(|it| danger.is_caused_by(it)),
     };
-    // A container that was created differently but needs no change is recreated only if the
-    // operator has nothing else to accept.
-    let only_otherwise = !found.iter().any(applies);
+    // `MadeOtherwise` marks a container from a definition that is not in git. If it needs no
+    // change, accepting recreates it, so that happens only if the operator has nothing else to
+    // accept.
+    let nothing_applies = !found.iter().any(applies);
     found.retain(|danger| {
-        applies(danger) || only_otherwise && danger.kind == DangerKind::MadeOtherwise
+        applies(danger) || nothing_applies && danger.kind == DangerKind::MadeOtherwise
     });
     found.iter_mut().for_each(|danger| target.add_facts_to(&mut danger.description));
-    let (refused, found): (Vec<Danger>, Vec<Danger>) =
+    // Privileges that the configuration forbids cannot be accepted. They are an error if there is
+    // nothing else, and otherwise a warning.
+    let (forbidden, found): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
-    let keys = refused.iter().flat_map(|danger| {
+    let keys = forbidden.iter().flat_map(|danger| {
         danger.services.iter().map(move |name| ServiceKey::new(&danger.project, name))
     });
     match not_allowed(&target.desired, keys) {
@@ -137,8 +149,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let (before, now): (Vec<Danger>, Vec<Danger>) =
         found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
-    // Consent that was given by a commit ends here, so that no later commit can take back anything
-    // that is accepted.
+    // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
+    // back anything that is accepted.
     record.pending.consent.end();
     record.pending.consent.request = None;
     cx.state.store(&lock, &record)?;

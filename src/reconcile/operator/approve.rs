@@ -41,6 +41,7 @@ pub(crate) fn approve(
     approved.flatten().map_err(Problem::without_secrets)
 }
 
+/// Works out which change waits, checks that it is the intended one, and records its approval.
 fn store(
     cx: &Context<'_>,
     service: &Service,
@@ -50,6 +51,7 @@ fn store(
     let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
     let lock = cx.state.lock_between_ticks(name)?;
     let (mut target, resolved) = resolve_only(scope)?;
+    // The commit does not resolve, and the stacks are only those of an earlier run.
     if let Some(problem) = &target.stacks.fallen_back {
         return Err(problem.clone());
     }
@@ -57,20 +59,30 @@ fn store(
     let mut approvals =
         target.observe(scope.with(&service), &resolved, &[].into())?.record.approvals;
     let mut record = cx.state.record(name)?;
+    // `request` is the change that waits at present, whereas the stored `record` has the one that
+    // the last run asked about. That one is intended unless the person has given an id.
     let request = approvals.request.take();
-    let meant = id.or(record
+    let intended_id = id.or(record
         .approvals
         .request
         .as_ref()
         .filter(|_| request.is_some())
         .map(|it| it.id.as_str()));
-    if let Some(meant) =
-        meant.map(str::to_lowercase).filter(|it| request.as_ref().is_none_or(|now| now.id != *it))
+    // If the intended change is not the one that waits, that is an error, unless it is approved
+    // already and nothing else waits.
+    if let Some(intended_id) = intended_id
+        .map(str::to_lowercase)
+        .filter(|it| request.as_ref().is_none_or(|now| now.id != *it))
     {
-        let is_given = request.is_none() && approvals.given.iter().any(|it| it.id == meant);
-        return if is_given { Ok(None) } else { Err(outdated(name, &meant, request.as_ref())) };
+        let is_given = request.is_none() && approvals.given.iter().any(|it| it.id == intended_id);
+        return if is_given {
+            Ok(None)
+        } else {
+            Err(outdated(name, &intended_id, request.as_ref()))
+        };
     }
     let Some(request) = request else { return Ok(None) };
+    // `targets` has the exact versions that wait.
     let given = target.question.targets.drain(..).map(|target| Approved {
         target,
         id: request.id.clone(),

@@ -38,14 +38,17 @@ pub struct ByHand {
     pub scopes: Vec<Scope>,
     /// The files with secrets that the options name.
     files: Vec<MemoryFile>,
-    /// The compose services that keep the version of the release, although the working tree has another.
+    /// The compose services that keep the version of the release, although the working tree has
+    /// another.
     pub(crate) held_back: Vec<String>,
 }
 
 /// The files and tags of a service, compared with its release.
 #[derive(Clone, Copy, PartialEq)]
 enum Tree {
+    /// They are those of the release.
     Released,
+    /// They may declare or point to a newer version.
     MayBeAhead,
     /// The files are of two commits.
     Mixed,
@@ -66,7 +69,7 @@ impl ByHand {
     }
 
     /// Like `new`, but compose services with a change that is pending in `record` keep the version
-    /// of their release.
+    /// of their release, the version that is deployed.
     pub(crate) fn keeping_to(
         clients: &Clients<'_>,
         config: &Config,
@@ -79,12 +82,16 @@ impl ByHand {
         let state = StateDir::at(&config.state_dir);
         let held_back = HeldBack::find(clients, service, record)?;
         let shared = shared_files(config, &state, service, record);
+        // Compose could start another version than the release if a change waits or a tag has
+        // moved, if another service may have updated a shared file, or if `up` pulls or builds.
         let may_differ = held_back.has_any()
             || !shared.paths.is_empty()
             || record.is_release() && fetches(&state, service);
+        // Without that risk, and without a program that supplies secrets, the files do as they are.
         if !service.has_env_program() && !may_differ {
             return Ok(by_hand);
         }
+        // The stacks are resolved in a private copy of the commit that is checked out.
         state.check()?;
         let git = open(clients, config, service.timeouts.git)?;
         let position = target::position(config, &git)?;
@@ -103,6 +110,8 @@ impl ByHand {
             let output = by_hand.in_memory(&env.text(), Cause::EnvCommand)?;
             by_hand.scopes = scopes(config, service, Some(&output));
         }
+        // Bring the edits of the working tree into that copy, and take back shared files that
+        // another service has moved ahead.
         if !service.decrypt_command.is_empty() || may_differ {
             copy_local_edits(&resolver, &state, service)?;
             let is_mixed =
@@ -143,6 +152,7 @@ impl ByHand {
         if ["--dry-run", "--check", "--print", "--help", "-h"].into_iter().any(has) {
             return;
         }
+        // A `build` that names no compose service builds them all.
         let names_some = record.services().any(|(key, _)| has(&key.service));
         for (_, past) in record.services().filter(|(key, _)| !names_some || has(&key.service)) {
             if record.images.built.contains_key(&past.image)
@@ -168,6 +178,7 @@ impl ByHand {
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());
             resolver.begin_stack(&spec)?;
+            // `plain` has the decrypted files of the stack.
             let plain = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
             if plain.is_empty() && tree == Tree::Released {
                 continue;
@@ -185,6 +196,9 @@ impl ByHand {
                     Err(problem) => log::debug!("inactive profiles are left out: {problem}"),
                 }
             }
+            // Take out the changes that wait, and put back the compose services whose removal
+            // waits. If that changes nothing and nothing is decrypted or mixed, compose can read
+            // the files.
             let as_typed = model.clone();
             self.held_back.extend(held_back.keep_to_release(&mut model));
             held_back.add_leaving(&mut model);

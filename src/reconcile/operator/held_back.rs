@@ -56,17 +56,22 @@ impl<'r> HeldBack<'r> {
     ) -> Result<Self, Problem> {
         let service = service.with_settings(&record.settings.latest);
         let mut held = HeldBack { record, images: BTreeMap::new(), moved_on: BTreeMap::new() };
-        for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
-            let mut version = past.clone();
-            if let Some(newer) = newer_version(clients, record, &key, past)? {
+        for (key, released) in
+            record.services().filter(|(_, released)| !released.image_id.is_empty())
+        {
+            // If the same tag has moved and the containers have the newer image already, that image
+            // is kept instead of the one of the release.
+            let mut version = released.clone();
+            if let Some(newer) = newer_version(clients, record, &key, released)? {
                 held.moved_on.insert(key.clone(), newer.image.clone());
-                if newer.image == past.image {
+                if newer.image == released.image {
                     version = newer;
                 }
             }
             let is_pending = record.pending.of(&key).is_some_and(|change| change.has_new_image);
-            // A person builds these images, or updates these containers.
-            let is_left_to_person = record.images.pullable(past).is_none()
+            // A person builds this image (no registry has it), or updates these containers. The
+            // image is then held only while a new one is pending.
+            let is_left_to_person = record.images.pullable(released).is_none()
                 || service.for_compose_service(&key.service).mode == Mode::Observe;
             if (is_pending || !is_left_to_person) && !version.image_id.is_empty() {
                 held.images.insert(key, name_of_image(clients, record, &version)?);
@@ -85,48 +90,55 @@ impl<'r> HeldBack<'r> {
         !self.record.pending.changes.is_empty() || !self.replacements().is_empty()
     }
 
-    /// Rewrites a model. Returns the names of the compose services that get another version by that.
+    /// Rewrites a model. Returns the names of the compose services that get another version by
+    /// that.
     pub fn keep_to_release(&self, model: &mut Value) -> BTreeSet<String> {
         let mut changed = BTreeSet::new();
         let as_typed = model.clone();
-        let tree = Model::new(&as_typed);
+        let typed_model = Model::new(&as_typed);
+        // `moved_tags` has only the replacements for references that the release itself uses.
         let replacements = self.replacements();
         let mut moved_tags = replacements.clone();
         moved_tags.retain(|reference, _| self.record.image_pairs().any(|(it, _)| it == reference));
-        for (name, service) in tree.services() {
-            let key = ServiceKey::new(tree.project(), name);
+        for (name, service) in typed_model.services() {
+            let key = ServiceKey::new(typed_model.project(), name);
             let typed = ServiceRecord {
-                image: tree.image(name, service),
-                definition: tree.definition(service),
-                replicas: tree.replicas(service),
+                image: typed_model.image(name, service),
+                definition: typed_model.definition(service),
+                replicas: typed_model.replicas(service),
                 ..ServiceRecord::default()
             };
-            let mut kept = self.without_pending(&key, &typed);
+            // Take out the pending change. Then pin the image to that of the release, unless a
+            // person has typed another reference. A new compose service is pinned if it uses a
+            // held-back reference.
+            let mut merged = self.without_pending(&key, &typed);
             let image = match self.record.service(&key) {
-                Some(past) if kept.image == past.image => self.images.get(&key),
+                Some(past) if merged.image == past.image => self.images.get(&key),
                 Some(_) => None,
-                None => replacements.get(&kept.image),
+                None => replacements.get(&merged.image),
             };
             if let Some(image) = image {
-                kept.image.clone_from(image);
+                merged.image.clone_from(image);
             }
-            // A compose service may name the image in a hook or an image mount. If it was released
-            // with the new reference there, it keeps that reference, and only moved tags are
+            // A hook or an image mount may name a held-back image too. A compose service that was
+            // released with the new reference there keeps it, so for it only moved tags are
             // replaced.
-            let is_released = kept == typed && self.record.service(&key).is_some();
-            let of_helpers = if is_released { &moved_tags } else { &replacements };
-            replace_helper_images(&mut kept.definition["service"], of_helpers);
-            let would_fetch = image.is_some() && tree.fetches_at_start(service);
-            if kept != typed || would_fetch {
-                overlay(model, name, &kept, &kept.image);
-                // Compose pulls whatever the scale, and no registry has an image that was built here.
-                let may_pull = kept.replicas > 0
+            let is_released = merged == typed && self.record.service(&key).is_some();
+            let helper_replacements = if is_released { &moved_tags } else { &replacements };
+            replace_helper_images(&mut merged.definition["service"], helper_replacements);
+            // A `pull_policy` such as `always` would replace the pinned image, so it is overridden.
+            let would_fetch = image.is_some() && typed_model.fetches_at_start(service);
+            if merged != typed || would_fetch {
+                overlay(model, name, &merged, &merged.image);
+                // Compose pulls whatever the scale, and no registry has an image that was built
+                // here.
+                let may_pull = merged.replicas > 0
                     && service["build"].is_null()
                     && service["pull_policy"] != "never";
                 model["services"][name]["pull_policy"] =
                     json!(if may_pull { "missing" } else { "never" });
             }
-            if kept != typed || would_fetch && self.record.pending.of(&key).is_some() {
+            if merged != typed || would_fetch && self.record.pending.of(&key).is_some() {
                 changed.insert(name.clone());
             }
         }
@@ -136,24 +148,25 @@ impl<'r> HeldBack<'r> {
     /// Returns the `typed` compose service (as the working tree declares it) without its pending
     /// change.
     fn without_pending(&self, key: &ServiceKey, typed: &ServiceRecord) -> ServiceRecord {
-        let mut kept = typed.clone();
+        let mut merged = typed.clone();
         let Some(waiting) = self.record.pending.of(key).and_then(|it| it.in_tree.as_ref()) else {
-            return kept;
+            return merged;
         };
+        // The containers have the waiting image already, and must not go back.
         if self.moved_on.get(key) == Some(&waiting.image) {
-            return kept;
+            return merged;
         }
         // The release has no container of a new compose service.
         let absent = ServiceRecord { replicas: 0, ..typed.clone() };
-        let past = self.record.service(key).unwrap_or(&absent);
-        kept.definition = merge(&typed.definition, &waiting.definition, &past.definition);
+        let released = self.record.service(key).unwrap_or(&absent);
+        merged.definition = merge(&typed.definition, &waiting.definition, &released.definition);
         if typed.image == waiting.image {
-            kept.image.clone_from(&past.image);
+            merged.image.clone_from(&released.image);
         }
         if typed.replicas == waiting.replicas {
-            kept.replicas = past.replicas;
+            merged.replicas = released.replicas;
         }
-        kept
+        merged
     }
 
     /// Maps each reference that may lead to a held-back image to a name for the image of the
@@ -166,6 +179,7 @@ impl<'r> HeldBack<'r> {
             if *name != past.image || change.is_some() {
                 all.insert(past.image.clone(), name.clone());
             }
+            // The waiting references are replaced too, unless the containers have them already.
             let in_tree = change.and_then(|it| Some(it.in_tree.as_ref()?.image.clone()));
             let in_git = change.and_then(|it| it.target.as_ref()?.image.clone());
             for reference in in_tree.into_iter().chain(in_git) {
@@ -177,11 +191,13 @@ impl<'r> HeldBack<'r> {
         all
     }
 
-    /// Gives a model the compose services back that the working tree has lost while their removal waits,
-    /// so that `--remove-orphans` spares them.
+    /// Gives a model the compose services back that the working tree has lost while their removal
+    /// waits, so that `--remove-orphans` spares them.
     pub fn add_leaving(&self, model: &mut Value) {
         let project = Model::new(model).project().to_owned();
         let changes = self.record.pending.changes.iter();
+        // A pending change whose target has no image is a removal. A finished one-shot is not put
+        // back.
         let leaving = changes.filter(|it| it.target.as_ref().is_some_and(|it| it.image.is_none()));
         for key in leaving.map(|change| &change.key).filter(|key| key.project == project) {
             let Some(past) = self.record.service(key).filter(|past| !past.completed) else {
@@ -211,9 +227,11 @@ fn newer_version(
 ) -> Result<Option<ServiceRecord>, Problem> {
     let containers = clients.engine()?.containers(&key.project)?;
     let own = Vec::from_iter(containers.iter().filter(|it| it.belongs_to(key)));
-    let other =
+    let unreleased =
         own.iter().find(|it| it.image_id.0 != past.image_id && !past.containers.contains(&it.id.0));
-    let version = match (other, record.attempt(key)) {
+    // The version is that of a container which is not of the release. If there is no container at
+    // all, it is the goal of an unfinished change (an attempt).
+    let version = match (unreleased, record.attempt(key)) {
         (Some(container), _) => {
             // The engine lists an id once the reference names another image.
             let is_unnamed = container.image_ref.starts_with("sha256:");
@@ -229,6 +247,7 @@ fn newer_version(
         }
         (None, _) => return Ok(None),
     };
+    // A quarantine no longer `holds` once its version is deployed again because the old one failed.
     let failures = record.quarantine.get(&key.project).and_then(|all| all.get(&key.service));
     let has_failed = failures
         .into_iter()
@@ -275,6 +294,8 @@ fn merge(typed: &Value, waiting: &Value, released: &Value) -> Value {
             merged.retain(|key, value| {
                 let merge_value = if SETS.contains(&key.as_str()) { merge_set } else { merge };
                 *value = merge_value(&typed[key], &waiting[key], &released[key]);
+                // A key that a person has edited exists if it was typed. Any other exists if it was
+                // released.
                 let is_edited = own.get(key) != waiting.get(key);
                 if is_edited { own.contains_key(key) } else { released.get(key).is_some() }
             });
@@ -295,6 +316,7 @@ fn merge_set(typed: &Value, waiting: &Value, released: &Value) -> Value {
         [typed, waiting, released].map(|list| list.as_array().cloned().unwrap_or_default());
     merged.retain(|item| typed.contains(item) || !waiting.contains(item));
     for added in typed.into_iter().filter(|item| !waiting.contains(item)) {
+        // An added mount replaces the one at the same path in the container.
         let is_mount = added["target"].is_string();
         merged.retain(|item| *item != added && !(is_mount && item["target"] == added["target"]));
         merged.push(added);

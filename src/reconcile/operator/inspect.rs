@@ -95,10 +95,12 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
     with_preview_context(clients, &PassRequest::for_all(config), |cx, fetch_error| {
         let services =
             Vec::from_iter(config.here().map(|one| (one.name.to_string(), facts(cx, one))));
+        // A stack may need an external network or volume that a broken service would create. Find
+        // that service, so that the report can name it.
         let unresolved = Vec::from_iter(
             config.here().zip(&services).filter(|(_, (_, facts))| facts.is_err()).map(|(it, _)| it),
         );
-        let taken: BTreeSet<&String> = services
+        let needed: BTreeSet<&String> = services
             .iter()
             .flat_map(|(_, facts)| facts)
             .flat_map(|it| &it.stacks)
@@ -110,7 +112,7 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
                 unresolved.iter().find(|it| cx.seems_to_declare(it, resource))?.name.to_string(),
             ))
         };
-        let providers = taken.into_iter().filter_map(provider).into_map();
+        let providers = needed.into_iter().filter_map(provider).into_map();
         Inspection {
             commits: cx.commits(),
             fetch_error,
@@ -130,6 +132,7 @@ fn needed_by(stack: &Stack) -> BTreeSet<String> {
     needed
 }
 
+/// The images of a stack that are not built, and whose tags renew follows in their registries.
 fn followed(service: &Service, stack: &Stack) -> BTreeSet<String> {
     let (model, mut images) = (stack.model(), BTreeSet::new());
     for (name, declared) in model.services() {
@@ -143,11 +146,13 @@ fn followed(service: &Service, stack: &Stack) -> BTreeSet<String> {
 fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     secrets::know(of_service(service));
     let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
+    // The commit does not resolve, and the stacks are only those of an earlier run.
     if let Some(problem) = stacks.fallen_back {
         return Err(problem.without_secrets());
     }
     let service = &service.with_settings(stacks.settings.as_ref().map_or(&[], |it| &it.blocks));
-    // A cached model does not show that the key is still there.
+    // The stack may come from the cache, which does not show that the key is still there. So each
+    // encrypted file is decrypted once more.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
         decrypt(service, (file, Use::Mount), &cx.resolver, cx.clients)?;
     }

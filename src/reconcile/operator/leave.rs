@@ -73,6 +73,8 @@ pub fn leave(
     clients.engine()?;
     let state = StateDir::at(&config.state_dir);
     let services: Vec<&Service> = only.map_or_else(|| config.here().collect(), |one| vec![one]);
+    // Lock every service before anything changes. Leaving all services includes those that were
+    // removed from the configuration and still have state.
     let mut locked = Vec::new();
     if state.root().exists() || pause.is_some() {
         state.prepare()?;
@@ -87,36 +89,40 @@ pub fn leave(
             locked.push((state.lock(name)?, state.record(name)?));
         }
     }
-    let all: Vec<Handback> =
+    // Find the commands while the state still exists.
+    let handbacks: Vec<Handback> =
         services.iter().flat_map(|service| hand_back(clients, &compose, config, service)).collect();
     if clients.cancel.is_set() {
         return Err(Problem::interrupted());
     }
+    // Give back the slots of the lease by which hosts take turns. Then remove the state.
     for (lock, _) in &locked {
         clients.slot(config, &state, lock.service()).release()?;
     }
     for (lock, record) in &locked {
-        forget(clients, &state, lock, record, &all)?;
+        forget(clients, &state, lock, record, &handbacks)?;
         if let Some(pause) = pause.filter(|_| config.service(lock.service()).is_some()) {
             pause::begin(&state, lock.service(), pause, clients.clock)?;
         }
     }
-    // Another configuration may share the directory.
+    // The directory is cleared only if no record and no pause is left, since another configuration
+    // may share it.
     let is_last = services.len() == config.here().count() && state.recorded().is_empty();
     if is_last && pause::services(&state).is_ok_and(|paused| paused.is_empty()) {
         state.clear();
     }
-    Ok(all)
+    Ok(handbacks)
 }
 
-/// Removes everything that renew keeps for a service, except for the models that `all` need. The marks of
-/// built images stay too: without them, a later takeover would credit an image to the working tree.
+/// Removes everything that renew keeps for a service, except for the stored compose files (models)
+/// that the commands in `handbacks` read. The marks (extra tags) of built images stay too: without
+/// them, a later takeover would assume that an image was built from the working tree.
 fn forget(
     clients: &Clients<'_>,
     state: &StateDir,
     lock: &ServiceLock,
     record: &Record,
-    all: &[Handback],
+    handbacks: &[Handback],
 ) -> Result<(), Problem> {
     for retainer in record.images.retained.values() {
         retain::remove(clients, retainer)?;
@@ -124,7 +130,7 @@ fn forget(
     SecondTags::of(clients, state, lock.service()).remove_all();
     pulled_tags::forget(clients, &record.images);
     for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
-        if path.exists() && all.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
+        if path.exists() && handbacks.iter().all(|stack| stack.model.as_ref() != Some(&path)) {
             Files::OWN.remove(&path).map_err(|cause| {
                 let message = format!("cannot remove {}: {cause}", path.display());
                 Problem::setup(Cause::StateWrite, message, "make the state directory writable")
@@ -155,6 +161,8 @@ fn hand_back(
         let recreates = tried.and_then(|scope| compose.would_recreate(scope, DEADLINE));
         let up = up_command(clients, scope);
         let (mut instead, mut model) = (None, None);
+        // The plain command would recreate containers, or compose cannot tell. Offer the model that
+        // renew last applied if the containers match it, and else `--no-recreate`.
         if recreates != Some(Vec::new()) {
             let path = state.model(service.name.as_str(), index);
             (instead, model) = match as_running(compose, scope, &path) {
@@ -174,7 +182,8 @@ fn hand_back(
     stacks
 }
 
-/// A command for each tag that names a quarantined image on this host, while an older one runs.
+/// A `docker tag` command for each tag that points to a failed image on this host, while the
+/// release has another image. Without it, compose by hand would start the failed image.
 fn retags(clients: &Clients<'_>, record: &Record) -> Vec<String> {
     let mut commands = BTreeSet::new();
     for (project, services) in &record.quarantine {
@@ -228,8 +237,8 @@ fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
     words.join(" ") + " up -d"
 }
 
-/// The variables of the caller's shell, such as `TZ`, that the stack's files mention. A plain compose
-/// would prefer them to the env files, whereas renew passes on only a few.
+/// The variables of the caller's shell, such as `TZ`, that the stack's files mention. A plain
+/// compose would prefer them to the env files, whereas renew passes on only a few.
 fn exported_variables(scope: &Scope) -> BTreeSet<String> {
     let dotenv = scope.directory.join(".env");
     let mut names = BTreeSet::new();

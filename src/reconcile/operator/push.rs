@@ -72,6 +72,7 @@ impl<'a> PushIntake<'a> {
     ) -> Result<PushIntake<'a>, Problem> {
         let request = PassRequest::for_all(config);
         let deadline = pass::git_deadline(&request);
+        // A missing repository is created blank, unless `push.follow` asks for the branch.
         let git = match open_or_clone(clients, config, deadline) {
             Err(problem)
                 if is_missing(&problem)
@@ -127,7 +128,8 @@ impl<'a> PushIntake<'a> {
         Ok(())
     }
 
-    /// Checks that `disk_floor` stays free with a pack of this size, which is stored twice at first.
+    /// Checks that `disk_floor` stays free with a pack of this size, which is stored twice at
+    /// first.
     ///
     /// # Errors
     /// `disk_low`.
@@ -152,6 +154,8 @@ impl<'a> PushIntake<'a> {
         if has_branch && self.fetch(&position) {
             position = self.position()?;
         }
+        // Only a commit that passes the checks gets its pack kept. `base` is the tip of the branch
+        // at the time of the push, and is stored only if the host follows a branch.
         let (mut push, _) = self.judge(operator, &pack, &position)?;
         push.run = run.to_owned();
         push.base = push.base.filter(|_| has_branch);
@@ -170,11 +174,13 @@ impl<'a> PushIntake<'a> {
         let (_, choice) = self.judge(operator, &pack, &self.position()?)?;
         let brought = self.brought_config(&pack)?;
         let (clients, config) = (self.clients, brought.as_ref().unwrap_or(config));
+        // The commit may add or remove stack folders, and with them services.
         let folders = Folders { clients, config, git: &pack.reader, choice: &choice }.preview()?;
         let config = config.with_folders(&folders);
         pass::plan_choice(clients, &PassRequest::for_all(&config), &pack.reader, &choice)
     }
 
+    /// Reads what is checked out. A repository without a commit first gets a blank branch.
     fn position(&self) -> Result<TreePosition, Problem> {
         let config = self.request.config;
         match target::position(config, &self.git) {
@@ -207,13 +213,17 @@ impl<'a> PushIntake<'a> {
         position: &TreePosition,
     ) -> Result<(PushedCommit, TargetChoice), Problem> {
         let (config, git, id) = (self.request.config, &pack.reader, &pack.commit.id);
-        let previous = pushed::load(&self.state)?;
+        // `accepted` is the last commit that passed these checks, or else the one that is checked
+        // out. A blank repository has none.
+        let previous_push = pushed::load(&self.state)?;
         let head = (!git::push::blank::is_blank(&position.head)).then(|| position.head.id.clone());
         let accepted = head.map(|head| commits::accepted(&self.state).unwrap_or(head));
         if let Some(signers) = &config.repo.allowed_signers {
             AllowedSigners::read(signers, git)?.verify(git, id)?;
         }
-        let last = previous.as_ref().map(|push| &push.commit).or(accepted.as_ref());
+        // With `fast_forward_only`, the commit has to build on the previous push, or else on that
+        // commit.
+        let last = previous_push.as_ref().map(|push| &push.commit).or(accepted.as_ref());
         if let Some(last) = last.filter(|_| config.repo.fast_forward_only) {
             git::fast_forward::check_push(git, id, last)?;
         }
@@ -227,8 +237,9 @@ impl<'a> PushIntake<'a> {
             base: tip.map(|tip| tip.id.clone()),
             in_branch: tip
                 .map_or(Ok(false), |tip| git::fast_forward::is_ancestor(git, id, &tip.id))?,
-            accepted: previous.map_or(accepted, |push| push.accepted),
+            accepted: previous_push.map_or(accepted, |push| push.accepted),
         };
+        // Choose the target as a pass would after this push, which applies the remaining checks.
         let wanted = (pack.commit.clone(), Some(&push));
         let choice = target::choose_commit(config, &self.state, git, position, wanted, None)?;
         if let Some(problem) = choice.refused {

@@ -42,6 +42,7 @@ pub(crate) fn rollback_with_data(
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
     let (state, lock) = lock_service(config, name)?;
     let record = record_in_reach(&state, name)?;
+    // A killed run has begun this very rollback, so the order stays as it is.
     if let Some(order) = begun_order(&record, to).filter(|order| !order.copies.is_empty()) {
         let parts = record.data.copies.iter().filter(|it| order.copies.contains_key(&it.path));
         return Ok((Release::of(&record), parts.cloned().collect()));
@@ -50,6 +51,8 @@ pub(crate) fn rollback_with_data(
     let stays_on = || reverted_to(&record, releases::load(&state, name)).unwrap_or(record.release);
     let to = to.or_else(|| has_gone_back(&record).then(stays_on));
     let release = find_release(&state, name, &record, to)?;
+    // Choose the snapshots that go back with this release. If there are none, the error names
+    // another release that has some.
     let parts: Vec<DataCopy> =
         record.data.going_back(&record, &release).into_iter().cloned().collect();
     let Some(copies) = choices(&parts) else {
@@ -83,12 +86,17 @@ fn record_in_reach(state: &StateDir, name: &str) -> Result<Record, Problem> {
 /// Finds the `earlier` release whose image is the one that failed last. That happens when a
 /// `git revert` brings back an image that cannot read the migrated data.
 fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
-    let failures =
-        record.services().filter_map(|(key, now)| Some((record.last_quarantine(&key)?, now, key)));
-    let (failed, now, key) =
+    // Take the latest failure in quarantine. Among failures of one moment, prefer the compose
+    // service that failed itself (the culprit) to those that were rolled back with it.
+    let failures = record
+        .services()
+        .filter_map(|(key, released)| Some((record.last_quarantine(&key)?, released, key)));
+    let (failed, released, key) =
         failures.max_by_key(|(failed, ..)| (failed.since, failed.is_culprit()))?;
-    let image =
-        Some(&failed.target.image_id).filter(|it| **it != now.image_id && record.hold.is_none())?;
+    // It counts only if it had another image than the release, and no rollback by hand holds the
+    // service.
+    let image = Some(&failed.target.image_id)
+        .filter(|it| **it != released.image_id && record.hold.is_none())?;
     let has_it = |release: &Release| release.service(&key).is_some_and(|it| it.image_id == *image);
     earlier.into_iter().rfind(|it| it.id < record.release && has_it(it)).map(|release| release.id)
 }
@@ -109,18 +117,21 @@ pub(crate) fn restore(
     let (state, lock) = lock_service(config, name)?;
     let record = record_in_reach(&state, name)?;
     refuse_beside_order(name, &record)?;
-    let last = record.data.listed().filter_map(DataCopy::set_aside_at).max();
+    let last_set_aside = record.data.listed().filter_map(DataCopy::set_aside_at).max();
     let parts: Vec<DataCopy> = match wanted {
         Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),
-        None => {
-            last.iter().flat_map(|at| record.data.at(CopyStage::SetAside(*at))).cloned().collect()
-        }
+        None => last_set_aside
+            .iter()
+            .flat_map(|at| record.data.at(CopyStage::SetAside(*at)))
+            .cloned()
+            .collect(),
     };
     let copies = choices(&parts).ok_or_else(|| no_copy(name, wanted))?;
     let release = release_for(&record, &Vec::from_iter(&parts), &releases::load(&state, name))
         .map_err(|copy| not_mounted(name, copy))?;
     check_writers(clients, config, name, &record, &parts)?;
     let mut order = RollbackOrder { copies, ..order_for(&release, now) };
+    // If only the data changes, the service gets no new hold, and keeps one that it has.
     if order.release == record.release {
         order.hold.clone_from(&record.hold);
     }
@@ -128,7 +139,8 @@ pub(crate) fn restore(
     Ok((order, parts))
 }
 
-/// The entries of an order for all `parts`; `None` if there are none, or one cannot be restored.
+/// The entries of an order for all `parts`, each a path with its inode. Returns `None` if there are
+/// no parts, their restore is under way, or one cannot be restored.
 fn choices(parts: &[DataCopy]) -> Option<ChosenSnapshots> {
     parts.first().filter(|copy| copy.stage != CopyStage::Restoring)?;
     parts.iter().map(DataCopy::choice).collect()
@@ -200,12 +212,14 @@ pub(crate) fn discard(
     for copy in &doomed {
         check_unused(clients.engine()?, name, &record, copy)?;
     }
+    // Mark what is to be deleted as `Unused`, so that the next run finishes the job after a kill.
     for copy in &mut record.data.copies {
         if doomed.contains(copy) {
             (copy.stage, copy.inode) = (CopyStage::Unused, folders::inode(&copy.path));
         } else if copy.stage == CopyStage::Restoring && !copy.is_back() && copy.choice().is_none() {
-            // This restore cannot finish and is given up. Its folder may hold writes that exist
-            // nowhere else, so it becomes set-aside data, which does not expire.
+            // This restore has not exchanged its folder and no longer can, so it is given up. The
+            // folder may hold writes that exist nowhere else, so it becomes set-aside data, which
+            // does not expire.
             copy.stage = CopyStage::SetAside(copy.taken);
         }
     }
@@ -219,6 +233,7 @@ pub(crate) fn discard(
     }
     record.data.copies.retain(|copy| copy.stage == CopyStage::Restoring || !copy.is_gone());
     state.store(&lock, &record)?;
+    // The service has left the configuration, and its record has no containers any more.
     if config.service(name).is_none() && record.projects.is_empty() && record.attempts.is_empty() {
         known_services::forget_all_but_copies(&state, &lock)?;
     }
@@ -239,6 +254,8 @@ fn check_unused(
             resolution,
         ))
     };
+    // A change in progress may need a `Fresh` snapshot. A person's order or an automatic rollback
+    // (`due`) may have chosen this folder.
     let mut chosen = record.order.iter().map(|it| &it.copies).chain([&record.data.due]);
     if matches!(copy.stage, CopyStage::Fresh | CopyStage::Restoring)
         || chosen.any(|it| it.contains_key(&copy.path))
@@ -256,7 +273,8 @@ fn check_unused(
     }
     for user in Users::running_in(engine, &[&copy.place])? {
         let started = engine.inspect(&user.id)?.and_then(|seen| seen.started_at);
-        // A container keeps the folder that was in place at its start.
+        // A container keeps the folder that was in place at its start. One that started before the
+        // restore therefore still uses the data that was set aside.
         if started.is_some() && started < copy.set_aside_at() {
             let resolution = format!("`docker restart {}` gives it the data in use", user.name);
             return refuse(&format!("the container {}", user.name), resolution);

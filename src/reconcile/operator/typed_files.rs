@@ -20,14 +20,16 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::{read_bounded, real};
 use crate::sys::disk::path::is_yaml;
 
-/// Brings the compose files, env files and encrypted files of the working tree into the export, so that a
-/// hotfix counts and a waiting commit does not. Scripts stay as they were committed.
+/// Brings the compose files, env files and encrypted files of the working tree into the export, so
+/// that a hotfix counts and a waiting commit does not. Scripts stay as they were committed.
 pub fn copy_local_edits(
     resolver: &Resolver<'_>,
     state: &StateDir,
     service: &Service,
 ) -> Result<(), Problem> {
     let export = resolver.whole_export()?;
+    // Collect the files that compose may read: those that look like compose or env files, and those
+    // that it read or that were decrypted when the stacks were last resolved.
     let mut inputs = BTreeSet::from_iter(export.possible_inputs().tracked);
     inputs.retain(|path| {
         let name = path.rsplit('/').next().unwrap_or_default();
@@ -38,14 +40,17 @@ pub fn copy_local_edits(
         inputs
             .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
     }
-    let kept = state.record(name).unwrap_or_default().pending.files;
-    let kept: BTreeSet<String> = kept.into_values().flat_map(|files| files.paths).collect();
-    for path in &inputs | &kept {
+    // Add the files that stay at an older commit while a change waits.
+    let held_paths = state.record(name).unwrap_or_default().pending.files;
+    let held_paths: BTreeSet<String> =
+        held_paths.into_values().flat_map(|files| files.paths).collect();
+    for path in &inputs | &held_paths {
         let in_tree = resolver.git().top().join(&path);
         let content = match read_bounded(&in_tree, BYTES_MAX) {
             Ok(content) => content,
-            // The waiting commit adds this env file, and the export would write a removed one again.
-            Err(_) if kept.contains(&path) && path.ends_with(".env") && !in_tree.exists() => {
+            // The waiting commit adds this env file, so the working tree lacks it. It is emptied,
+            // because the export would write a removed file again.
+            Err(_) if held_paths.contains(&path) && path.ends_with(".env") && !in_tree.exists() => {
                 Vec::new()
             }
             Err(_) => continue,
@@ -55,7 +60,7 @@ pub fn copy_local_edits(
     Ok(())
 }
 
-/// The files that compose reads for a release.
+/// The files that compose reads for a release: all paths that it uses, except the mounted ones.
 fn defining_paths(record: &Record) -> BTreeSet<String> {
     &record.paths - &record.services().flat_map(|(_, past)| past.files.keys().cloned()).collect()
 }
@@ -114,8 +119,9 @@ pub fn shared_files(
 /// Puts the older versions of the `shared` files into the export, and returns true if it wrote any.
 ///
 /// Another service may have moved them towards `head` while this service had no run, as in a pause.
-/// Nothing is written if this service has followed, as its own files or containers show, and none
-/// of its files is still an older one.
+/// Nothing is written if this service has followed the move and none of its files is still an older
+/// one. It has followed if a file that only it uses is at `head`, or if its containers have left
+/// the release.
 pub fn complete_older_files(
     resolver: &Resolver<'_>,
     head: &str,
@@ -123,12 +129,14 @@ pub fn complete_older_files(
     shared: &SharedFiles,
 ) -> Result<bool, Problem> {
     let git = resolver.git();
-    let kept = record.pending.files.values().find(|files| files.release <= record.release);
-    let older = kept.map_or(&record.commit, |files| &files.commit);
+    // The files of this service belong to the commit at which a waiting change keeps them, or else
+    // to that of its release.
+    let held_files = record.pending.files.values().find(|files| files.release <= record.release);
+    let older = held_files.map_or(&record.commit, |files| &files.commit);
     if shared.paths.is_empty() || older == head || git.commit(older)?.is_none() {
         return Ok(false);
     }
-    let mut moved = Vec::new();
+    let mut to_put_back = Vec::new();
     let mut has_older_file = false;
     let mut has_followed = !held_back.is_on_release();
     for path in defining_paths(record) {
@@ -139,16 +147,19 @@ pub fn complete_older_files(
         let new = git.content_at(head, &path)?;
         let Some(old) = git.content_at(older, &path)? else { continue };
         let present = read_bounded(&in_tree, BYTES_MAX).ok();
+        // The cases, in order: another service has moved the file to a commit other than `head`;
+        // the file is the same in both commits; it is not at `head` yet; it is shared and at
+        // `head`; only this service uses it and it is at `head`.
         if let Some(content) = present.as_ref().filter(|it| **it != old && present != new)
             && shared.is_moved_to(git, older, &path, content)?
         {
-            moved.push((path, old));
+            to_put_back.push((path, old));
         } else if Some(&old) == new.as_ref() {
             continue;
         } else if present != new {
             has_older_file = true;
         } else if shared.paths.contains(&path) {
-            moved.push((path, old));
+            to_put_back.push((path, old));
         } else {
             has_followed = true;
         }
@@ -156,10 +167,10 @@ pub fn complete_older_files(
     if has_followed && !has_older_file {
         return Ok(false);
     }
-    for (path, content) in &moved {
+    for (path, content) in &to_put_back {
         write_into(resolver.whole_export()?.root(), path, content)?;
     }
-    Ok(!moved.is_empty())
+    Ok(!to_put_back.is_empty())
 }
 
 fn write_into(export: &Path, path: &str, content: &[u8]) -> Result<(), Problem> {

@@ -26,13 +26,15 @@ use crate::sys::sha256::sha256;
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
     let duties = cx.config.here().map(|it| (it.name.as_str(), duty(it))).into_map();
-    let known = Head::load(&cx.state, &cx.config.path);
-    let unnamed = unnamed(cx, newest, known.as_ref());
-    if let Some(known) = known
-        && (&known.commit, &known.refusal, &known.unnamed) == (&newest.id, &refusal, &unnamed)
-        && known.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
+    let stored = Head::load(&cx.state, &cx.config.path);
+    let unnamed = unnamed(cx, newest, stored.as_ref());
+    // The stored head is still right if the commit, its refusal, the name clashes and the duty of
+    // each service are the same.
+    if let Some(stored) = stored
+        && (&stored.commit, &stored.refusal, &stored.unnamed) == (&newest.id, &refusal, &unnamed)
+        && stored.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
     {
-        return Arc::new(known);
+        return Arc::new(stored);
     }
     let head = Head { unnamed, ..describe(cx, newest, refusal) };
     match head.save(&cx.state, &cx.config.path, repository) {
@@ -63,6 +65,7 @@ fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnam
     cx.config.discovery.clashes.iter().map(describe).collect()
 }
 
+/// What renew does with a service. A leaving service is one whose folder has left git.
 fn duty(service: &Service) -> Duty {
     if service.is_observed() {
         Duty::Observe
@@ -73,6 +76,7 @@ fn duty(service: &Service) -> Duty {
     }
 }
 
+/// Builds the head for the `newest` commit.
 fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head {
     let caption = cx.git.caption(&newest.id).unwrap_or_default();
     let repo = &cx.config.repo;
@@ -121,10 +125,12 @@ fn config_in_target(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Problem> {
 /// Lists the compose files of a service at the target. Returns `None` if the service may depend on
 /// more of the commit than the paths that compose reads: an `env_command` may read any file.
 fn compose_files(cx: &Context<'_>, service: &Service) -> Option<String> {
+    // A discovered service has a flaw if its files keep it from being deployed.
     let is_flawed = service.discovered.as_ref().is_some_and(|member| member.flaw.is_some());
     if is_flawed || service.is_leaving() || !service.env_command.is_empty() {
         return None;
     }
+    // The files are known already, unless the entry names a folder in which they have to be found.
     if service.discovered.is_some() || !service.may_have_folders() {
         return serde_json::to_string(&service.stacks).ok();
     }

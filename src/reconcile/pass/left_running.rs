@@ -30,54 +30,59 @@ pub(super) fn find(
     declared: &NamesByProject,
 ) -> Result<Option<LeftRunning>, Problem> {
     let (mut projects, mut mounted) = (BTreeMap::new(), BTreeSet::new());
-    let (mut parts, mut commands, mut runs) = (Vec::new(), Vec::new(), false);
+    let (mut parts, mut commands, mut is_any_running) = (Vec::new(), Vec::new(), false);
     // Attempts (changes that were begun) count too: a first start that failed has left nothing else
     // in the record.
-    let mut known: BTreeMap<&String, BTreeMap<&String, &ServiceRecord>> = BTreeMap::new();
+    let mut recorded: BTreeMap<&String, BTreeMap<&String, &ServiceRecord>> = BTreeMap::new();
     for (project, attempts) in &record.attempts {
-        known
+        recorded
             .entry(project)
             .or_default()
             .extend(attempts.iter().map(|(name, it)| (name, &it.goal)));
     }
     for (project, past) in &record.projects {
-        known.entry(project).or_default().extend(&past.services);
+        recorded.entry(project).or_default().extend(&past.services);
     }
-    for (project, past) in known {
-        let others = declared.get(project);
+    // Find the containers that are left in each project, and the command that removes them.
+    for (project, past) in recorded {
+        let declared_by_others = declared.get(project);
         let all = cx.clients.engine()?.containers(project)?;
         let is_left = |container: &&Container| {
             past.contains_key(&container.compose_service)
-                && others.is_none_or(|others| !others.contains(&container.compose_service))
+                && declared_by_others.is_none_or(|declared_by_others| {
+                    !declared_by_others.contains(&container.compose_service)
+                })
         };
-        let left: Vec<&Container> = all.iter().filter(is_left).collect();
-        if left.is_empty() {
+        let abandoned: Vec<&Container> = all.iter().filter(is_left).collect();
+        if abandoned.is_empty() {
             continue;
         }
-        runs |= left.iter().any(|it| !matches!(it.state, State::Exited | State::Created));
-        let services: BTreeSet<String> = left.iter().map(|it| it.compose_service.clone()).collect();
+        is_any_running |=
+            abandoned.iter().any(|it| !matches!(it.state, State::Exited | State::Created));
+        let services: BTreeSet<String> =
+            abandoned.iter().map(|it| it.compose_service.clone()).collect();
         mounted.extend(services.iter().flat_map(|it| past[it].files.keys().cloned()));
         parts.push(format!("{} of project {project}", Vec::from_iter(services.clone()).join(", ")));
         projects.insert(project.clone(), services);
         // `down` would also remove the containers of other services in the project.
-        commands.push(if left.len() == all.len() && others.is_none() {
+        commands.push(if abandoned.len() == all.len() && declared_by_others.is_none() {
             format!("`docker compose -p {project} down`")
         } else {
-            let names: Vec<&str> = left.iter().map(|it| it.name.as_str()).collect();
+            let names: Vec<&str> = abandoned.iter().map(|it| it.name.as_str()).collect();
             format!("`docker rm -f {}`", names.join(" "))
         });
     }
     if projects.is_empty() {
         return Ok(None);
     }
-    let state = if runs { "run on" } else { "are stopped" };
+    let state = if is_any_running { "run on" } else { "are stopped" };
     let message = format!(
         "{}: {} {state}, and renew does not look after them",
         cause(cx, name, record),
         parts.join("; ")
     );
     let resolution = format!("{} removes them and leaves their volumes", commands.join(" and "));
-    if runs {
+    if is_any_running {
         log::warn!("{message}; {resolution}");
     }
     let opened = record.opened.clone();
@@ -115,8 +120,8 @@ pub(super) fn store(
     left_running::set(&cx.state, &repository.lock()?, name, remains)
 }
 
-/// Drops the entries whose containers are gone, or belong to a service again. Deletes the secrets that
-/// no container mounts any more.
+/// Drops the entries whose containers are gone, or belong to a service again. Deletes the secrets
+/// that no container mounts any more.
 ///
 /// # Errors
 /// Fails if the engine does not answer, or as [`store`].
@@ -126,13 +131,14 @@ pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
             cx.shared_projects.is_claimed(key)
                 || !cx.worktree.ownership().recorded_owners(key).is_empty()
         };
-        let mut remains = false;
+        let mut has_containers = false;
         for (project, services) in &projects {
-            remains |= (cx.clients.engine()?.containers(project)?.iter())
+            has_containers |= (cx.clients.engine()?.containers(project)?.iter())
                 .any(|it| services.contains(&it.compose_service) && !is_adopted(&it.key()));
         }
+        // `opened` lists the files that renew has decrypted for these containers.
         opened_files::delete(cx.clients, &cx.state, None, opened);
-        if !remains {
+        if !has_containers {
             store(cx, &name, None)?;
         }
     }

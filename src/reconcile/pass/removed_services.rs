@@ -94,6 +94,8 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
         .map(|it| it.name.to_string())
         .map(|name| renamed.get(&name).cloned().unwrap_or(name))
         .collect();
+    // Forget each removed service, after giving back its slot in the lease by which hosts take
+    // turns. A name stays in the list until that has worked.
     for name in removed {
         let slot = cx.clients.slot(config, state, &name);
         if let Err(problem) = state.lock(&name).and_then(|_lock| slot.release()) {
@@ -108,6 +110,7 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
             names.insert(name);
         }
     }
+    // Retire the leaving services whose runs have succeeded.
     let is_done =
         |report: &&ServiceReport| matches!(report.result, Some(Outcome::Ok | Outcome::Changed));
     let done = reports.iter().filter(is_done).filter_map(|report| config.service(&report.name));
@@ -140,6 +143,7 @@ fn edit_folders(cx: &Context<'_>, edit: impl Fn(&mut Catalogue)) -> Result<(), P
         edit(&mut new);
         (new != old).then_some(new)
     };
+    // The edit is tried once without the lock, and then repeated on what is stored under the lock.
     let (Some(repository), Some(_)) = (&cx.worktree.repository, edited()) else { return Ok(()) };
     let lock = repository.lock()?;
     if let Some(Err(cause)) = edited().map(|new| stored.store(&new, &lock)) {
@@ -156,13 +160,16 @@ fn retire(cx: &Context<'_>, service: &Service) -> Result<(), Problem> {
     if record.services().next().is_some() || !record.attempts.is_empty() {
         return Err(Problem::setup(Cause::NotReached, "it still has containers", ""));
     }
+    // A successor is a compose service of another stack for which this one has made way. The state
+    // is kept until each of them is deployed and verified.
     if !record.successors().all(|successor| cx.state.is_proven(successor)) {
         return Err(Problem::setup(Cause::NotReached, "its successor is not verified yet", ""));
     }
     for project in record.projects.keys().filter(|_| !service.is_observed()) {
         networks::remove_unused(cx.clients, project)?;
     }
-    // It holds the values of the env files, and no container names it any more.
+    // The stored compose files hold the values of the env files, and no container names them any
+    // more.
     cx.state.remove_applied_models(name);
     known_services::keep_history(&cx.state, &cx.state.lock(name)?)?;
     forget_service(cx, name)?;
@@ -195,11 +202,14 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     if let Some(remains) = left_running::find(cx, name, &record, &declared)? {
         left_running::store(cx, name, Some(remains))?;
     }
+    // Release the images that were kept for a rollback, with their extra containers and tags.
     for retainer in record.images.retained.values() {
         retain::remove(cx.clients, retainer)?;
     }
     SecondTags::of(cx.clients, &cx.state, name).remove_all();
     pulled_tags::forget(cx.clients, &record.images);
+    // The data stays on the host, so the last versions are noted. A later compose service on that
+    // data is compared with them.
     departed::add(&cx.state, &lock, record.services())?;
     opened_files::delete(cx.clients, &cx.state, Some(name), record.opened);
     known_services::forget_all_but_copies(&cx.state, &lock)
@@ -213,6 +223,7 @@ fn awaiting_takeover(
     declared: &NamesByProject,
 ) -> Option<String> {
     let ownership = cx.worktree.ownership();
+    // `left` has the compose services that git no longer declares and that still have containers.
     for (project, past) in record.projects.iter().chain(&record.left) {
         let Some(names) = declared.get(project) else { continue };
         for name in past.services.keys().filter(|name| names.contains(*name)) {

@@ -18,6 +18,11 @@
 //! A *requested* pass, such as one for a webhook, accepts only a poll that began after the request,
 //! since an older one could lack the announced commit. The services whose files that commit changes
 //! are *touched*. They go first, and the other requested passes wait a moment.
+//!
+//! `clients.round` is not the `Round`. It is the part that one pass has in it, and says above all
+//! how fresh the facts of that pass are: `Shared` if it runs on the poll of another, `Local` if it
+//! reads the repository but reuses an answer of the remote, and `Own` if it asks the remote too.
+//! Only with `Own` may it change a container.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -128,6 +133,7 @@ struct RepositoryPoll {
     git: Git<'static>,
     compose: Compose<'static>,
     choice: TargetChoice,
+    /// Which services use which paths of the repository.
     ownership: Ownership,
     directories: Arc<BTreeSet<String>>,
     /// Identifies the cached compose models that are still valid, by their footprints: the paths
@@ -195,6 +201,7 @@ impl Round {
         let (name, state) = (service.name.as_str(), StateDir::at(&config.state_dir));
         let is_routine =
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
+        // Even a pass that does not qualify may take facts that never change from a shared poll.
         clients.round.recall(&self.engine);
         if service.is_leaving() || state.check().is_err() || !state.has_record(name) {
             return None;
@@ -207,9 +214,11 @@ impl Round {
             }
             None => return None,
         }
+        // From here on, a pass that gets no poll still reuses a recent answer of the remote.
         sharing.freshness.set(Freshness::Local);
         let poll =
             self.recent_poll(clients).filter(|poll| poll.stored_head == commits::head(&state))?;
+        // A touched service most likely has work, so a run on the shared poll would be wasted.
         if sharing.requested_at().is_some() && poll.touches(name) {
             sharing.is_touched.set(true);
             return None;
@@ -241,6 +250,7 @@ impl Round {
         let mut report = cx.report(poll.fetch_error.clone());
         // Only a run with work would have to wait, so one turn is enough here.
         report.services.extend(Run::default().take_turn(&cx, service).ok().flatten());
+        // If the run has asked for fresher facts, the pass switches to them and drops the report.
         (!sharing.begin_repeat()).then_some(report)
     }
 
@@ -276,6 +286,8 @@ impl Round {
         fetched: &Fetched,
         locked_at: Duration,
     ) {
+        // The others get the target with the differences that are left after this pass has moved
+        // files.
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
         let mut poll = RepositoryPoll {
             touched_first_until: Duration::ZERO,
@@ -291,6 +303,8 @@ impl Round {
             unchanged: reuse::unchanged(&cx.resolver, None),
             head: cx.head.clone(),
         };
+        // A fetch has brought a new commit. Announce the services that it touches, and let them go
+        // first.
         if let (Some(report), Ok(FetchOutcome::Fetched)) = (&self.on_touched, &fetched.outcome) {
             let names = cx.config.here().map(|service| service.name.to_string());
             let touched: Vec<String> = names.filter(|name| poll.touches(name)).collect();

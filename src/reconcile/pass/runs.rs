@@ -60,8 +60,8 @@ impl Runs {
 
     /// Works until all runs wait or have ended. Returns the next wake-up, if there is one.
     pub fn advance(&mut self, cx: &Context<'_>) -> Option<Wakeup> {
-        // The doorbell does not say which lock has become free, so every run that waits for a lock
-        // tries again.
+        // In the daemon, a doorbell wakes the pass when a lock becomes free. It does not say which,
+        // so every run that waits for a lock tries again.
         if cx.clients.doorbell.is_some() {
             for one in self.parked.iter_mut().filter(|one| one.wakeup.reason == WaitReason::Lock) {
                 one.wakeup.at = Duration::ZERO;
@@ -75,6 +75,7 @@ impl Runs {
                 self.take_turn(cx, service, Some(run), began);
             }
             let now = cx.clients.clock.monotonic();
+            // Begin the next queued run. If there is none or no room for it, the pass has to wait.
             let Some(service) = self.has_room(now).then(|| cx.queue.pop()).flatten() else {
                 self.announce_waiting(now);
                 return self.parked.iter().map(|parked| parked.wakeup).min();
@@ -90,6 +91,7 @@ impl Runs {
         all.filter_map(|service| self.reports.remove(service.name.as_str())).collect()
     }
 
+    /// Returns true if another run may begin: not too many are parked, and none has a head start.
     fn has_room(&self, now: Duration) -> bool {
         let has_head_start =
             |one: &Parked| one.wakeup.reason == WaitReason::Pull && now - one.began < HEAD_START;
@@ -100,20 +102,25 @@ impl Runs {
     /// run has begun a change.
     fn take_turn(&mut self, cx: &Context<'_>, name: String, run: Option<Run>, began: Duration) {
         let stop = &cx.clients.stop;
+        // Tell the handler of stop requests whose turn it is, and how many others have begun a
+        // change.
         let was_changing = self.changing.remove(&name);
         stop.switch(was_changing, self.changing.len());
         let may_run = run.is_some() || !cx.clients.cancel.is_set();
-        let heirs = match cx.config.service(&name).filter(|_| may_run) {
+        let continuing = match cx.config.service(&name).filter(|_| may_run) {
             Some(service) => self.work(cx, service, run, began),
             None => cx.queue.end(&name),
         };
+        // If this run has begun a change, the runs that continue it are not cancelled either.
         if stop.is_changing() {
-            self.changing.extend(heirs);
+            self.changing.extend(continuing);
         }
         stop.switch(false, self.changing.len());
     }
 
-    /// Lets a run work until it waits or ends. Returns the services that continue its change.
+    /// Lets a run work until it waits or ends. Returns the services that continue its change:
+    /// itself if it is parked or postponed, and once it has returned, the partners that the queue
+    /// runs next.
     fn work(
         &mut self,
         cx: &Context<'_>,
@@ -133,6 +140,8 @@ impl Runs {
                 self.parked.push(Parked { service: name.clone(), run, began, wakeup });
                 vec![name]
             }
+            // The run has put itself back in the queue, to come after another service. It has no
+            // result yet.
             Ok(_) if cx.queue.is_postponed(&name) => [cx.queue.end(&name), vec![name]].concat(),
             Ok(None) => cx.queue.end(&name),
             Ok(Some(report)) => {

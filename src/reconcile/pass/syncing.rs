@@ -21,6 +21,10 @@
 //!   here, together with `web`.
 //! - The state of removed services is cleaned up last, because one of the runs may take over their
 //!   containers and needs their records for that.
+//!
+//! Two things are called `round`. `request.round` holds the facts that the passes of a daemon
+//! share, their *poll* of the repository. `clients.round` belongs to this pass alone, and notes how
+//! fresh its facts are and whether it needs fresher ones.
 
 use std::sync::atomic::Ordering;
 
@@ -55,7 +59,10 @@ use crate::sys::disk::fs::Stamp;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
-/// wait. If a commit takes long to arrive, one pass heals meanwhile, and a second one deploys it.
+/// wait.
+///
+/// If a new commit takes long to download, the first pass goes on without it and only heals, for
+/// example by starting a stopped container. A second pass then deploys the commit.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
     let mut synced = one_pass(clients, request);
     while download::await_end(clients, &StateDir::at(&request.config.state_dir)) {
@@ -92,11 +99,13 @@ fn one_pass(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
 /// A sync in progress.
 #[derive(Default)]
 pub struct Pass {
-    /// Where the next turn resumes. It is `None` before the first turn, and also while the pass
-    /// waits for the remote: the next turn then starts from the beginning.
+    /// Where the next turn resumes. If it is `None`, the next turn starts at `begin`. That is so
+    /// before the first turn, and during each wait that has nothing to keep: for another run in
+    /// `await_other_run`, for other services to go first in `Round::try_run`, and for the remote.
     waiting: Option<Waiting>,
-    /// The stamp of the stored list of services when the pass began to read the repository, and its
-    /// configuration was still current. `None` for a pass that only uses shared polls.
+    /// The file stamp of the stored list of services, taken when the pass began to read the
+    /// repository and its configuration was still current. `is_overtaken` compares it with the
+    /// present one. `None` for a pass that only uses shared polls.
     known: Option<Stamp>,
     /// The progress of the wait in `await_other_run`.
     other_run: LockWait,
@@ -104,7 +113,9 @@ pub struct Pass {
 
 /// The state of a pass between two turns.
 enum Waiting {
+    /// Another pass or process has the repository lock.
     ForRepository(Box<Git<'static>>, LockWait),
+    /// The target is chosen, and the runs wait or have yet to begin.
     ForRuns(Box<Running>, Box<ContextMemory>),
 }
 
@@ -120,8 +131,8 @@ struct Running {
     silent: Silences,
 }
 
-/// Publishes whether the fetch worked. A pass that did not ask its remote, or whose download goes
-/// on, cannot tell if the problems there have ended, and publishes nothing.
+/// Publishes an event that says whether the fetch worked. A pass that did not ask its remote, or
+/// whose download goes on, cannot tell if the problems there have ended, and publishes nothing.
 fn publish_poll(
     clients: &Clients<'_>,
     config: &Config,
@@ -129,11 +140,14 @@ fn publish_poll(
     fetched: &Fetched,
     report: &Report,
 ) {
+    // A pass for a `renew push`, or for a container that went down, does not ask the remote if the
+    // branch was fetched before.
     let has_skipped_fetch = (clients.trigger == PUSH_TRIGGER || clients.is_healing())
         && pushed::has_upstream(config, &choice.position);
     if has_skipped_fetch || clients.awaits_download.get() {
         return;
     }
+    // Several passes may share one failed fetch. Only the first counts it as a miss.
     let missed = fetched.outcome.as_ref().err().filter(|_| fetch::is_new_poll(clients, fetched));
     publish::poll(clients, config, report, missed);
 }
@@ -156,6 +170,7 @@ impl Pass {
             publish::pass(clients, request.config, &Report::default());
             return Ok(Synced::Done(stopped(request, problem)));
         }
+        // Unlike a plan, a sync may store the image digests that it has looked up at Docker Hub.
         clients.fallback.may_write.set(true);
         let mut turn = self.take_turn(clients, request);
         let synced = loop {
@@ -170,8 +185,9 @@ impl Pass {
                     turn = self.open(clients, request);
                 }
                 Err(Halt::Wait(wakeup)) => {
-                    // Other passes may be blocking their threads until this one shares its poll. It
-                    // has to wait before it has a poll, so it lets them go.
+                    // Other passes may be blocking their threads until this one shares its poll.
+                    // This pass has no poll yet and has to wait itself, so it tells them to stop
+                    // waiting.
                     if let (Some(round), None | Some(Waiting::ForRepository(..))) =
                         (&request.round, &self.waiting)
                     {
@@ -181,9 +197,11 @@ impl Pass {
                 }
             }
         };
+        // The pass has ended. If it failed, no other pass may go on trusting the shared poll.
         if let (Some(round), Err(_)) = (&request.round, &synced) {
             round.withdraw();
         }
+        // Publish the failures that no run has published itself.
         match &synced {
             Ok(Synced::Done(report)) => publish::early_failures(clients, request.config, report),
             Ok(Synced::ConfigMoved(_) | Synced::FoldersChanged(_)) => {}
@@ -237,6 +255,7 @@ impl Pass {
         {
             return Ok(Synced::Done(report));
         }
+        // The runs of this pass share what they read from the engine.
         if request.services.len() > 1 {
             clients.round.within_pass();
         }
@@ -267,6 +286,7 @@ impl Pass {
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
         self.known.get_or_insert_with(|| known_services::stamp(&state));
+        // A request to the remote may be under way already, so its answer is awaited first.
         fetch::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
         state.prepare()?;
@@ -284,6 +304,8 @@ impl Pass {
         mut wait: LockWait,
     ) -> Resumable<Synced> {
         let (config, state) = (request.config, StateDir::at(&request.config.state_dir));
+        // `child_record` is the file that notes a running git process. `kept_git` is a handle that
+        // borrows nothing and starts no program, so that it can be stored between turns.
         let (child_record, kept_git) =
             (state.running_git(), git.with_exec(NoPrograms::unobserved()));
         let repository = repository(clients, request, &git, &child_record);
@@ -301,13 +323,16 @@ impl Pass {
             true => removed_services::postpone_renames(config, &state),
             false => removed_services::carry_over(config, &state),
         };
+        // Fetch, and choose the target. Before any file moves, learn which folders the containers
+        // of new services can write, so that their writes are not reset.
         let (choice, fetched) =
             target::fetch_and_choose(clients, config, &state, &repository, &lock)?;
         let compose = clients.compose()?;
         let worktree = Worktree::new(clients, config, &state, &git, Some(repository), &choice);
         unrecorded::learn_mounts(&worktree);
-        // If the working tree cannot follow the target, the pass works towards the fallback commit
-        // instead, so that the services still get their runs.
+        // Update the files that no service uses. If that fails, as when an untracked file is in the
+        // way, the pass works towards a fallback commit instead, so that the services still get
+        // their runs.
         let fallback;
         let (worktree, config_moved) = match repository
             .with_repair(&lock, |_| worktree.follow_branch(&lock, refuse_redirected_mounts))
@@ -323,24 +348,36 @@ impl Pass {
             }
         };
         let mut cx = Context::new(worktree, &compose);
+        // Find the cached compose models that are still valid, and store that while the lock is
+        // held.
         reuse::unchanged(&cx.resolver, Some(&lock));
+        // The configuration is also out of date if another pass has replaced `renew.json`.
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
-        // `newer` is set if the target has other stack folders than the configuration was loaded
-        // with. After that, or after a new `renew.json`, the list of services may be out of date.
-        let newer = cx.folders().store(&lock)?;
-        let has_folders = newer.is_none();
-        cx.resolver.memory.newer_folders = newer.unwrap_or_default().folders;
-        let has_services = has_folders && !(config_moved && request.restart == Restart::Allowed);
-        cx.head = has_services.then(|| head::note(&cx, &lock));
+        // `newer_catalogue` is set if the target has other stack folders than the configuration was
+        // loaded with. After that, or after a new `renew.json`, the list of services may be out of
+        // date.
+        let newer_catalogue = cx.folders().store(&lock)?;
+        let folders_are_current = newer_catalogue.is_none();
+        cx.resolver.memory.newer_folders = newer_catalogue.unwrap_or_default().folders;
+        let services_are_current =
+            folders_are_current && !(config_moved && request.restart == Restart::Allowed);
+        // The description of the commit for `renew status` lists the services, so it waits for a
+        // current list.
+        cx.head = services_are_current.then(|| head::note(&cx, &lock));
+        // Share the poll with the other passes, unless the services have changed or one is barred.
         match &request.round {
-            Some(round) if config_moved || !has_folders || !barred.is_empty() => round.withdraw(),
+            Some(round) if config_moved || !folders_are_current || !barred.is_empty() => {
+                round.withdraw()
+            }
             Some(round) => round.publish(&cx, &compose, &fetched, locked_at),
             None => {}
         }
         drop(lock);
+        // If the services have changed, end the pass so that its caller loads them and starts
+        // again.
         match request.restart {
             Restart::Allowed if config_moved => return Ok(Synced::ConfigMoved(cx.commits())),
-            _ if has_folders => {}
+            _ if folders_are_current => {}
             Restart::Allowed => return Ok(Synced::FoldersChanged(cx.commits())),
             // The pass may not restart again, so it goes on but takes no stack down.
             Restart::Done => barred.extend(removed_services::postpone_removals(config)),
@@ -357,8 +394,8 @@ impl Pass {
         self.begin_runs(cx, request, Box::new(running))
     }
 
-    /// Gives the runs their first turn. A requested pass whose service the new commit does not
-    /// touch first waits a moment, in favour of the services that it does touch.
+    /// Gives the runs their first turn. After a webhook, the services whose files the new commit
+    /// changes (touches) go first, and the pass of any other service waits a moment.
     fn begin_runs(
         &mut self,
         cx: Context<'_>,
@@ -418,6 +455,8 @@ impl Pass {
         let Running { mut runs, mut report, silent, .. } = *running;
         let clients = cx.clients;
         report.services = runs.take_reports(&cx, &request.services);
+        // All runs have ended. A missing report means that a request to stop has cancelled a run,
+        // unless the pass is about to be repeated.
         let lacks_runs =
             report.services.len() < request.services.len() && !clients.round.must_repeat();
         if clients.cancel.is_set() && lacks_runs {
@@ -426,13 +465,16 @@ impl Pass {
             if !self.is_overtaken(cx.config, &cx.state) {
                 removed_services::clean_up(&cx, &report.services);
             }
+            // If the whole tree is at the target, later passes can skip comparing it.
             cx.worktree.remember_if_clean();
         }
+        // Store the registries that do not answer, if the runs have changed that list.
         if let Some(updated) = clients.silence().filter(|now| *now != silent)
             && let Err(problem) = silent_registries::save(&cx.state, &updated)
         {
             log::debug!("{problem}");
         }
+        // A run may have found that it needs fresher facts than those shared by other passes.
         match clients.round.needed() {
             Some(needed) => Err(Halt::Repeat(needed)),
             None => Ok(Synced::Done(report)),

@@ -13,9 +13,9 @@ use crate::stacks::model::storage::mounts::writable;
 use crate::stacks::source::worktree::Worktree;
 use crate::stacks::stack::working_tree::in_working_tree;
 
-/// Has compose read the checked-out stacks of these services, if the working tree has an edit
-/// outside the known mounts. Where commits must be signed, compose reads nothing of the working
-/// tree.
+/// Lets compose read the checked-out stacks of the services without a record, and notes their
+/// writable mounts. That is needed only if the working tree has an edit outside the known mounts.
+/// Where commits must be signed, compose reads nothing of the working tree.
 pub fn learn_mounts(worktree: &Worktree<'_>) {
     let Worktree { clients, config, state, .. } = worktree;
     if config.repo.allowed_signers.is_some() || !worktree.diff().has_edit_outside_mounts() {

@@ -1,9 +1,10 @@
 //! Keeps track of the refusals that an operator has overridden with `renew accept`.
 //!
-//! The data guard refuses a change that would leave data behind, such as moving the mount of `db`
-//! to another folder. The record (the service's state file) stores each acceptance as the
-//! fingerprint of its refusal. An acceptance must not cover a later change, so it ends when its
-//! refusal is gone. That of a moved mount also ends when the old version returns to the old place.
+//! The planner refuses a change that would leave data behind, such as moving the mount of `db` to
+//! another folder. Such a refusal is a `Danger`. The record (the service's state file) stores each
+//! acceptance as the fingerprint of its refusal. An acceptance must not cover a later change, so it
+//! ends when its refusal is gone. The acceptance of a moved mount also ends when the old version
+//! returns to the old place.
 
 use std::collections::BTreeSet;
 
@@ -24,31 +25,36 @@ pub fn refuses(
     observation: &Observation,
 ) -> bool {
     let memory = || stacks.memory(&observation.record);
+    // If the plan starts the old containers in place of a refused change, the action shows no
+    // refusal. `withholds` finds that case.
     actions.iter().any(|action| action.reason == Reason::Refused)
         || actions.iter().any(|action| action.step == Step::Start)
             && withholds(actions, desired, &memory(), &observation.observed)
 }
 
 /// Returns the acceptances whose refusal still applies after a run. The others were used up, or no
-/// longer match git or the containers. `written` are the refusals to replace files that were
+/// longer match git or the containers. `file_refusals` are the refusals to replace files that were
 /// written on this host, which the planner does not know.
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
     observation: &Observation,
-    written: Vec<Danger>,
+    file_refusals: Vec<Danger>,
 ) -> BTreeSet<String> {
+    // If the commit does not resolve (`fallen_back`), its refusals are unknown, so all stay.
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
         return record.accepted.clone();
     }
+    // Find the refusals that apply at present. Recorded volumes are matched to the declared ones by
+    // their names in the engine, whatever their keys in the compose file are.
     let mut compared = record.clone();
     for stack in &desired.stacks {
         follow_volume_names(stack, &mut compared);
     }
     let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> =
-        found.into_iter().chain(written).map(|danger| danger.fingerprint).collect();
+        found.into_iter().chain(file_refusals).map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }
 

@@ -21,6 +21,7 @@ pub type Leaving<'a> = BTreeMap<&'a str, Vec<&'a Container>>;
 
 /// A network whose definition is not the recorded one.
 pub struct ChangedNetwork {
+    /// The planner's refusal of the change. Its `topology` names the network, as `network KEY`.
     pub danger: Danger,
     /// The compose services on it that get new containers.
     pub members: Vec<String>,
@@ -55,16 +56,18 @@ pub fn examine(
     (stack, desired): (&Stack, &DesiredStack),
     record: &Record,
 ) -> Result<Vec<ChangedNetwork>, Problem> {
-    let made =
+    let candidates =
         Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
-    let Some(first) = made.first() else { return Ok(Vec::new()) };
+    let Some(first) = candidates.first() else { return Ok(Vec::new()) };
     let leaving = leaving(preflight, (stack, desired));
     let mut all = Vec::new();
-    for (danger, real) in find(desired, record) {
-        let mut members = Vec::from_iter(made.iter().map(|it| it.name().to_owned()));
+    for (danger, engine_name) in find(desired, record) {
+        let mut members = Vec::from_iter(candidates.iter().map(|it| it.name().to_owned()));
         members.retain(|name| desired.services[name].networks.contains(&danger.topology));
         let goes_back = members.iter().any(|name| stack.recorded.contains(name));
-        let found = preflight.clients.engine()?.network(real)?;
+        // Nothing has to be removed if the network does not exist. The same holds for a network of
+        // another project, if compose is new enough to use such a network as it is.
+        let found = preflight.clients.engine()?.network(engine_name)?;
         let own =
             found.filter(|it| belongs_to(it, &desired.project) || !stack.uses_foreign_networks());
         let Some(network) = own else {
@@ -73,10 +76,12 @@ pub fn examine(
         };
         let name = members.first().map_or(first.name(), String::as_str);
         let definition = stack.model().top("networks", key_of(&danger));
+        // The network has to be removable, and its new subnet free. A rollback needs neither if the
+        // change has moved the containers to another network, and has left this one alone.
         let renewal = match check_removable(&network, &desired.project, &leaving) {
             Some(_) if goes_back && was_left_behind(&network, &leaving) => Renewal::Free,
             Some(problem) => Renewal::Impossible(network, problem),
-            None => match check_subnet(preflight, name, real, definition)? {
+            None => match check_subnet(preflight, name, engine_name, definition)? {
                 Some(problem) => Renewal::Impossible(network, problem),
                 None => Renewal::Removal(network),
             },
@@ -112,7 +117,8 @@ pub fn stranded(
     blocked
 }
 
-/// Lists the containers of a stack's project that the actions replace, take back or stop for good.
+/// Lists the containers of a stack's project that the actions replace, remove in a return to the
+/// release, or stop for good.
 pub fn leaving<'a>(
     preflight: &Preflight<'a>,
     (stack, desired): (&Stack, &DesiredStack),
@@ -121,6 +127,7 @@ pub fn leaving<'a>(
     for action in preflight.actions.iter().filter(|action| action.project == desired.project) {
         let key = action.key();
         let is_replaced = action.makes() && desired.service(&key).is_some();
+        // `stack.recorded` names the compose services that keep their deployed definition.
         let is_undone =
             action.step == Step::Remove && !stack.recorded.is_empty() || action.only_stops();
         let own = preflight.observation.containers.iter().filter(|it| it.belongs_to(&key));

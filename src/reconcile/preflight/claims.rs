@@ -45,6 +45,7 @@ impl Claim {
             Claim::Port(port) => container.ports.iter().any(|theirs| theirs.overlaps(port)),
             Claim::Name(name) => container.name == *name,
             Claim::Address(network, address) => {
+                // An end is the container's attachment to one network.
                 let mut ends = container.networks.iter().filter(|end| end.is_called(network));
                 ends.any(|end| address.is_of(end))
             }
@@ -104,11 +105,12 @@ pub fn claims_of(container: &Container) -> Vec<Claim> {
 /// Lists the resources that a definition needs. Leaves out a port range with more ports than
 /// replicas, since no particular port of it is needed.
 pub fn needed(model: Model<'_>, declared: &Value) -> Vec<Claim> {
-    let n_all = usize::try_from(model.replicas(declared)).unwrap_or(usize::MAX);
-    let ports = wanted(declared).into_iter().filter(|choices| choices.len() <= n_all.max(1));
+    let n_replicas = usize::try_from(model.replicas(declared)).unwrap_or(usize::MAX);
+    let ports = wanted(declared).into_iter().filter(|choices| choices.len() <= n_replicas.max(1));
     with_ports(model, declared, ports)
 }
 
+/// Lists the name, the fixed addresses and the data of a definition, together with these `ports`.
 fn with_ports(
     model: Model<'_>,
     declared: &Value,

@@ -37,6 +37,7 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
             "install it and enter it in the engine's `daemon.json`, or leave `runtime:` out",
         ));
     }
+    // An old compose ignores the key `gpus`. That case is left to `check_dropped`.
     let gpus =
         if GPUS.is_ignored(candidate.stack, declared) { &Value::Null } else { &declared["gpus"] };
     let missing = cdi_devices(declared, gpus).into_iter().find(|device| !has_device(info, device));
@@ -80,22 +81,24 @@ pub(super) fn check_dropped(
     let mut dropped = Some(CDI_DEVICES).filter(|it| it.is_ignored(stack, declared));
     if GPUS.is_ignored(stack, declared) {
         for container in preflight.observation.containers_of(key) {
+            // If the container has more device requests than `deploy.resources` reserves, the rest
+            // can only be kept through `gpus`.
             let shown = Shown::read(preflight.clients.engine()?, container)?;
             if shown.is_some_and(|it| it.device_requests() > reserved(declared).count()) {
                 dropped = Some(GPUS);
             }
         }
     }
-    Ok(dropped.map(|newer| {
+    Ok(dropped.map(|ignored_key| {
         let message = format!(
             "{} would lose a device, since compose {} ignores {}",
             candidate.name(),
             stack.resolved.compose_version,
-            newer.name
+            ignored_key.name
         );
         let resolution = format!(
             "{}, or ask for the device under `deploy.resources.reservations.devices` instead",
-            newer.remedy()
+            ignored_key.remedy()
         );
         Problem::new(Trouble::Refused, Cause::DeviceDropped, message, resolution)
     }))

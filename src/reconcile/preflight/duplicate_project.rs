@@ -19,6 +19,7 @@ pub(super) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let ServiceKey { project, service: name } = &candidate.key;
+    // A compose service is known if it has a container, or renew has deployed it before.
     let is_known = preflight.observation.containers_of(&candidate.key).next().is_some()
         || preflight.observation.record.service(&candidate.key).is_some();
     let may_be_swarmed = !is_known && preflight.clients.info().is_some_and(|info| info.in_a_swarm);
@@ -40,7 +41,8 @@ pub(super) fn check(
             && data.iter().all(|place| theirs.contains(place))
     });
     let Some(twin) = twin else { return Ok(None) };
-    // A configuration that declares both projects shares the data on purpose.
+    // A configuration that declares both projects shares the data on purpose. The check also passes
+    // if the declarations of the other services are not available.
     let Some((cx, _)) = preflight.among else { return Ok(None) };
     if cx.declared_here().map_or(true, |all| all.contains_key(&twin.project)) {
         return Ok(None);

@@ -50,14 +50,15 @@ pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
         Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()])
     });
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
+    // The stack that runs renew itself is exempt.
     for stack in stacks.iter().filter(|stack| !stack.runs_renew()) {
         let model = stack.model();
         for (name, _) in model.services() {
             for (source, access) in own_and_borrowed(model, name) {
                 for directory in sensitive.reached_by(&place_of(stack, &source)) {
                     let key = ServiceKey::new(stack.project(), name);
-                    let most = found.entry((key, directory)).or_insert(access);
-                    *most = access.max(*most);
+                    let widest = found.entry((key, directory)).or_insert(access);
+                    *widest = access.max(*widest);
                 }
             }
         }
@@ -100,8 +101,9 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
 
 /// Reports the first exposure of a `refused` compose service that no operator has accepted.
 pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
-    let mut open = desired.stacks.iter().flat_map(exposing);
-    open.find_map(|danger| {
+    // `exposing` lists a refusal for each exposure. Accepting one stores its fingerprint.
+    let mut refusals = desired.stacks.iter().flat_map(exposing);
+    refusals.find_map(|danger| {
         let key = refused
             .iter()
             .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;

@@ -62,6 +62,8 @@ pub fn turns(
     let mut turns = Vec::new();
     for action in actions {
         let taker = action.key();
+        // A taker is a compose service that is created or started, or whose change is put off
+        // (refused, deferred or quarantined, say).
         let taker_waits = action.step == Step::Nothing && action.reason.puts_off();
         if !taker_waits && !action.makes() && !action.starts_again() {
             continue;
@@ -69,6 +71,8 @@ pub fn turns(
         let wanted = declared(if taker_waits { target } else { stacks }, &taker);
         let Some((stack, wanted)) = wanted else { continue };
         let own: Vec<&Container> = observation.holders_of(&taker).collect();
+        // A giver is another one that is replaced. Its container has a resource that the taker
+        // wants, and its new definition does not ask for it any more.
         let others = actions.iter().filter(|action| action.step == Step::Recreate).map(Action::key);
         for giver in others.filter(|giver| *giver != taker) {
             let Some((giver_stack, definition)) = declared(stacks, &giver) else { continue };
@@ -147,6 +151,7 @@ pub fn resolution(reason: Reason) -> &'static str {
 /// taker can be created, and a taker waits until the resource is given up.
 pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
     let mut waits = Blocked::new();
+    // Each newly blocked compose service may be half of a further handover, hence the loop.
     loop {
         let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
         let next = turns.iter().find_map(|turn| {
@@ -197,19 +202,18 @@ pub fn rounds<'n>(
                 && (first.project == project && other.contains(&&*first.service))
         })
     };
-    let mut left = units;
+    let mut unplaced = units;
     let mut rounds = Vec::new();
-    while !left.is_empty() {
-        let (now, later): (Vec<_>, Vec<_>) = left
-            .iter()
-            .cloned()
-            .partition(|unit| left.iter().all(|other| other == unit || !comes_after(unit, other)));
+    while !unplaced.is_empty() {
+        let (now, later): (Vec<_>, Vec<_>) = unplaced.iter().cloned().partition(|unit| {
+            unplaced.iter().all(|other| other == unit || !comes_after(unit, other))
+        });
         if now.is_empty() {
             rounds.push(later);
             break;
         }
         rounds.push(now);
-        left = later;
+        unplaced = later;
     }
     rounds
 }

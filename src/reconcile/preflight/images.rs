@@ -37,7 +37,8 @@ pub(super) fn check_platform(
 ) -> Result<Option<Problem>, Problem> {
     let image = candidate.action.image.declared.as_deref().unwrap_or_default();
     let fact = preflight.observation.observed.images.get(image);
-    // An explicit platform is trusted, and so is an image that has run.
+    // An explicit platform is trusted. So is an image that has run: a compose service is pinned if
+    // it keeps its present image although the tag has moved.
     if candidate.stack.platform_of(candidate.declared).is_some()
         || fact.is_some_and(|fact| fact.pinned_for(&candidate.key).is_some())
     {

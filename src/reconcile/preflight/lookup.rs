@@ -108,7 +108,8 @@ impl<'a> Preflight<'a> {
         Ok(self.networks()?.iter().find(|network| network.name == name || network.id == name))
     }
 
-    /// Like [`Preflight::is_leaving`], but not for an orphan that only stops, and so keeps its name.
+    /// Like [`Preflight::is_leaving`], but false for an orphan that is only stopped, since that
+    /// keeps its name. An orphan is a container that git no longer declares.
     pub(super) fn is_removed(&self, id: &ContainerId) -> bool {
         let mut stops = self.actions.iter().filter(|action| action.only_stops());
         self.is_leaving(id) && !stops.any(|action| action.containers.contains(&id.0))
@@ -121,6 +122,7 @@ impl<'a> Preflight<'a> {
     }
 
     /// Returns true if this run replaces the container with these labels by one without the claim.
+    /// A claim is a port, a name, an address or written data.
     pub(super) fn gives_up(&self, labels: &BTreeMap<String, String>, claim: &Claim) -> bool {
         let project = compose_label(labels, "project").unwrap_or_default();
         let key = ServiceKey::new(project, compose_label(labels, "service").unwrap_or_default());

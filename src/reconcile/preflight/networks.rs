@@ -35,6 +35,8 @@ pub(super) fn check(
         let definition = candidate.model().top("networks", &key);
         let name = candidate.model().real_name("networks", &key);
         let found = preflight.network(&name)?;
+        // An external network has to exist. Any other may exist only if compose made it for this
+        // key, unless compose is new enough to use such a network as it is.
         let problem = match (definition["external"] == true, found) {
             (true, None) if may_come() => None,
             (true, None) => absent(preflight, candidate, "network", &name),
@@ -179,6 +181,7 @@ fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cid
             let subnets = subnets(definition);
             // Without a declared subnet, the engine might choose the same one again.
             let keeps = subnets.is_empty() || subnets.iter().any(|other| other.overlaps(subnet));
+            // The network is recreated only if the run creates a container of its project.
             return !keeps && actions.any(|action| action.makes());
         }
     }

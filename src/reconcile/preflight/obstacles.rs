@@ -45,21 +45,24 @@ pub struct Obstacles<'a> {
     pub record: &'a Record,
     /// The dependencies between compose services, by project.
     pub depends_on: BTreeMap<String, Dependencies>,
-    /// Compose services that fall back to the current release. Their files stay behind on purpose.
+    /// The compose services that stay on their current release instead of following git, each with
+    /// the reason (its wait). The files of those that are rolled back stay behind on purpose.
     pub restored: Option<&'a Waits>,
     /// Each compose service that takes data over from an orphan, with that orphan.
     pub heirs: Vec<(ServiceKey, ServiceKey)>,
 }
 
 impl Obstacles<'_> {
-    /// Returns true if no obstacle stands in the way of the action itself.
+    /// Returns true if no obstacle stands in the way of the action itself. An existing container
+    /// that is only started does not wait for files.
     pub fn allow(&self, action: &Action) -> bool {
         action.step != Step::Nothing
             && self.vetoes.against(action).is_none()
             && (action.starts_again() || !self.waits_for_files(action))
     }
 
-    /// Returns true if the action restores the current release.
+    /// Returns true if the compose service of the action is rolled back to its current release, or
+    /// kept there after a rollback. A change that is merely deferred does not count.
     fn is_restored(&self, action: &Action) -> bool {
         let wait = self.restored.and_then(|waits| waits.get(&action.key()));
         wait.is_some_and(Wait::restores)
@@ -81,7 +84,9 @@ impl Obstacles<'_> {
         };
         let past = self.record.service(&action.key());
         match action.step {
+            // This is a change: the container is replaced to follow git, and not for a repair.
             Step::Recreate if action.follows() => true,
+            // This is healing. It waits unless each unmoved file is known to exist.
             Step::Start | Step::Recreate => {
                 let mut paths = declared.files.keys().filter(|path| self.unmoved.touches(path));
                 !paths.all(|path| {
@@ -95,9 +100,9 @@ impl Obstacles<'_> {
         }
     }
 
-    /// Returns true if the quarantined version of a compose service differs from its release only
-    /// in the image that a registry has put behind the same tag. Such a failure holds up only the
-    /// new images of its dependents, and not their other changes.
+    /// Returns true if the failed (quarantined) version of a compose service differs from its
+    /// release only in the image that a registry has put behind the same tag. Such a failure holds
+    /// up only the new images of its dependents, and not their other changes.
     fn has_failed_by_tag(&self, key: &ServiceKey) -> bool {
         let versions = self.record.last_quarantine(key).zip(self.record.service(key));
         versions.is_some_and(|(failed, good)| {
@@ -143,6 +148,7 @@ pub fn possible(
     may: impl Fn(&Action) -> bool,
 ) -> Vec<Action> {
     let done = |action: &Action| find(tried, &action.key()).is_some();
+    // First find the actions that have a veto, or that wait for a file.
     let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
     let mut stuck: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
@@ -157,6 +163,8 @@ pub fn possible(
     }) {
         stuck.insert(heir.clone());
     }
+    // Select the actions that are free themselves. `together` then drops each one whose container
+    // shares a namespace or volumes with one that has to stay.
     let mut todo = together(planned, obstacles.desired, observed, |action: &Action| {
         let waits = action.makes() && obstacles.waits_for_dependency(action, &stuck, observed);
         // An orphan may be a stuck compose service under its old name, so it keeps serving.
@@ -187,12 +195,14 @@ fn as_a_whole(
         return;
     }
     let mut new = planned.iter().filter(|action| action.project == renamed.to);
-    let goes = old.all(|action| action.step == Step::Remove && able(action));
-    let comes = new.all(|action| match action.step {
+    let old_can_go = old.all(|action| action.step == Step::Remove && able(action));
+    // A compose service without a step holds up the move only if its change is put off, or if it is
+    // only observed.
+    let new_can_come = new.all(|action| match action.step {
         Step::Nothing => !action.reason.stays(),
         _ => able(action),
     });
-    if !goes || !comes {
+    if !old_can_go || !new_can_come {
         todo.retain(|action| {
             let removed = renamed.leaves(&action.key()) && action.step == Step::Remove;
             let made = action.project == renamed.to && action.makes();
@@ -219,6 +229,7 @@ pub fn before_pull(
             let needed = reachable(&action.compose_service, all);
             needed.iter().any(|name| waiting.contains(&ServiceKey::new(&action.project, name)))
         });
+        // An existing container is started even if something that it depends on has yet to change.
         if action.starts_again() || !waits {
             early.push(action.clone());
         }

@@ -51,10 +51,13 @@ impl OverlapCheck<'_> {
             {
                 continue;
             }
+            // The old containers are those that the action replaces, and the outgoing ones. Those
+            // are left from an earlier change, and still run beside their successors.
             let replaced =
                 self.observation.containers_of(&key).filter(|_| action.step == Step::Recreate);
             let old = replaced.chain(self.observation.outgoing_of(&key));
             let old: Vec<&Container> = old.filter(|it| it.state == State::Running).collect();
+            // A one-shot is not `Lasting`, and has nothing to keep serving.
             let wanted = self.desired.service(&key).filter(|it| it.lifetime == Lifetime::Lasting);
             if self.stopping.contains(&key) {
                 orders.insert(key.clone(), Order::StopFirst(StopsFirst::Snapshot.to_string()));
@@ -76,6 +79,7 @@ impl OverlapCheck<'_> {
         let Some((stack, definition)) = declared(&self.stacks.list, key) else { return Ok(None) };
         let image = self.image(key, wanted, old)?;
         let sharing = self.service.for_compose_service(&key.service).data;
+        // An overlap is useful only if an old container still serves.
         let serves =
             old.iter().any(|it| it.is_working()) || self.observation.outgoing_of(key).count() > 0;
         Ok(obstacle(stack.model(), &key.service, image.as_ref(), sharing)
@@ -90,7 +94,8 @@ impl OverlapCheck<'_> {
             .or_else(|| self.follows_silent_url(key, stack).then_some(StopsFirst::SilentUrl)))
     }
 
-    /// Finds a fixed address that a new container takes over with a network that was joined by hand.
+    /// Finds a fixed address that a new container takes over with a network that was joined by
+    /// hand.
     fn address_by_hand(&self, old: &[&Container]) -> Result<Option<StopsFirst>, Problem> {
         for container in old {
             let extras =
@@ -119,6 +124,8 @@ impl OverlapCheck<'_> {
     /// Returns true if a compose service of any stack shares a namespace or the volumes of `key`.
     fn is_joined(&self, key: &ServiceKey) -> bool {
         let mut all = ties(self.desired).into_values().flatten();
+        // `Shared::Restarts` only asks to be restarted with the other container, and shares
+        // nothing.
         all.any(|(shared, parent)| shared != Shared::Restarts && parent == *key)
     }
 
@@ -132,6 +139,8 @@ impl OverlapCheck<'_> {
         old: &[&Container],
     ) -> Option<StopsFirst> {
         let past = self.observation.record.service(key)?;
+        // In a rollback, the stack has the deployed definition (`recorded`), and the running
+        // containers are not the ones in the record.
         let is_unknown = stack.recorded.contains(&key.service)
             && old.iter().any(|container| !past.containers.contains(&container.id.0));
         let mut files = past.files.iter();
@@ -153,6 +162,8 @@ impl OverlapCheck<'_> {
     /// have kept the old address, and may find the container there again if the failed one stops
     /// first.
     fn follows_silent_url(&self, key: &ServiceKey, stack: &Stack) -> bool {
+        // The quarantine entry says why the last change failed. `recorded` names the compose
+        // services that are on their deployed definition.
         let failed = self.observation.record.last_quarantine(key);
         stack.recorded.contains(&key.service)
             && failed.is_some_and(|entry| Cause::from_key(&entry.reason) == Cause::LocalUrl)

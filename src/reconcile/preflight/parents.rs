@@ -54,6 +54,8 @@ pub(super) fn check(
                 ("does not share it", format!("make {parent} with `ipc: shareable`"))
             }
         };
+        // A provider is another stack or service that creates the container. If it does so before
+        // this container is created, nothing is wrong.
         let (why, resolution) = match providers::find(preflight, "container", parent) {
             Some(provider) if provider.is_in_time => continue,
             Some(provider) => {
@@ -93,6 +95,7 @@ fn will_start(preflight: &Preflight<'_>, container: &str, blocked: &Blocked) -> 
     })
 }
 
+/// Says why the needed container cannot be used. One that is about to go counts as missing.
 fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Problem> {
     let found = preflight.clients.engine()?.inspect(&ContainerId(need.parent.clone()))?;
     let Some(found) = found.filter(|found| !preflight.is_leaving(&found.id)) else {

@@ -71,7 +71,8 @@ fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
 fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
     let comes =
         inside(path, top).is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
-    // An encrypted file is mounted from its decrypted form, which a plan does not store.
+    // An encrypted file is mounted from its decrypted form (it is "opened"). That counts as
+    // present, because a preview does not store it.
     let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
     comes || is_opened || may_exist(Path::new(path))
 }

@@ -25,6 +25,7 @@ impl ResourceProvider {
 /// Finds the provider of the network, volume or container that has this name in the engine.
 pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<ResourceProvider> {
     let resource = format!("{kind} {name}");
+    // A stack of this very service is in time if the run creates one of its containers.
     let mut stacks = preflight.stacks.list.iter();
     if let Some(stack) = stacks.find(|stack| made_by(stack).contains(&resource)) {
         let is_in_time = stack.model().services().any(|(name, _)| {
@@ -33,6 +34,8 @@ pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<
         });
         return Some(ResourceProvider { name: format!("project {}", stack.project()), is_in_time });
     }
+    // Another service is in time if it can still run first in this pass. One whose compose files do
+    // not resolve is named too, but is never in time.
     let (cx, own) = preflight.among?;
     let (other, is_in_time) = cx
         .provider(own, &resource)

@@ -54,10 +54,15 @@ pub struct QuorumGate<'a> {
 /// The answers that the gate of a run has had so far.
 #[derive(Default)]
 pub struct GateMemory {
+    /// The `local_url` that is known to have answered, in this run or an earlier one.
     answered: RefCell<Option<String>>,
+    /// The verdict on the peers, once they were asked.
     judgement: RefCell<Option<Judgement>>,
+    /// True if `local_url` has answered in the past, but was silent just before the change.
     own_url_silent: Cell<bool>,
+    /// True if `local_url` has to answer after the change even so.
     is_expected: Cell<bool>,
+    /// True if the peers have to be asked again, as after a pull.
     is_outdated: Cell<bool>,
     decision: Cell<Gate>,
 }
@@ -163,6 +168,7 @@ impl<'a> QuorumGate<'a> {
             if !actions.iter().any(|action| touches(action, container)) {
                 continue;
             }
+            // The result of a health check that was waived for this container does not count.
             let health = match container.state {
                 State::Running if !runs_unchecked(&observation.record, container) => {
                     engine.inspect(&container.id)?.and_then(|seen| seen.health)
@@ -183,6 +189,7 @@ impl<'a> QuorumGate<'a> {
         Ok(stopping)
     }
 
+    /// Probes the peers, and judges if the `stopping` containers may stop.
     fn ask(&self, stopping: &[Stopping]) -> Result<Judgement, Problem> {
         let health = &self.service.health;
         let peers: Vec<HealthUrl> =
@@ -261,13 +268,15 @@ impl<'a> QuorumGate<'a> {
     pub fn own_url(&self, began: Duration, patience: Duration) -> Resumable<OwnUrl> {
         let Some(url) = &self.service.health.local_url else { return Ok(OwnUrl::Unknown) };
         let target = HealthUrl::new(url.as_str());
-        // A URL that was silent before the change proves nothing by staying silent.
-        let silent =
+        // A URL that was silent before the change proves nothing by staying silent. A bypassed gate
+        // counts as such silence, since this host was down.
+        let was_silent =
             self.memory.own_url_silent.get() || self.memory.decision.get() == Gate::Bypassed;
-        let known = self.answered().is_some() && (!silent || self.memory.is_expected.get());
+        let must_answer =
+            self.answered().is_some() && (!was_silent || self.memory.is_expected.get());
         let waited = self.clients.clock.monotonic() - began;
         let Some(failure) = self.failure_of(&target)? else { return Ok(OwnUrl::Answers) };
-        if !known {
+        if !must_answer {
             return Ok(OwnUrl::Unknown);
         }
         if waited < patience {
@@ -278,7 +287,8 @@ impl<'a> QuorumGate<'a> {
         let mut message = format!(
             "{target} answered before the change, and still fails {waited_s} s after it: {failure}"
         );
-        // A program that is still starting does not listen, or says so through a proxy.
+        // A program that is still starting does not listen, or its proxy answers with 502 or above.
+        // Only then may more time help.
         if !matches!(failure, ProbeFailure::Status(..502) | ProbeFailure::Redirect(_)) {
             message += "; if it needs longer, raise verify.timeout, or give it a health check with a start_period";
         }
@@ -311,6 +321,7 @@ fn touches(action: &Action, container: &Container) -> bool {
     match action.step {
         Step::Recreate => true,
         Step::Remove => action.containers.contains(&container.id.0),
+        // A start stops a container only if it restarts it to rejoin a shared namespace.
         Step::Start => action.restarts() && action.containers.contains(&container.id.0),
         Step::Signal | Step::Nothing => false,
     }
@@ -320,6 +331,8 @@ fn touches(action: &Action, container: &Container) -> bool {
 fn is_cut_off(container: &Container, observation: &Observation) -> bool {
     let is_connected = container.networks.iter().any(|network| network.is_connected);
     let mut facts = observation.observed.containers.iter().filter(|fact| fact.id == container.id.0);
+    // A join is a resource shared with another container. It no longer holds if that container has
+    // stopped, restarted or gone.
     facts.any(|fact| {
         fact.joins.iter().any(|join| join.shared == Shared::Network && join.state != Joined::Holds)
             || !fact.lost_networks.is_empty() && !is_connected

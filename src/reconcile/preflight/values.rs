@@ -31,6 +31,7 @@ pub fn blocked(
     observation: &Observation,
     actions: &[Action],
 ) -> Result<Blocked, Problem> {
+    // `memory` is the planner's view of the current release. It is built on first use.
     let (mut blocked, mut memory) = (Blocked::new(), None);
     for action in actions.iter().filter(|action| action.makes()) {
         let (key, name) = (action.key(), &action.compose_service);
@@ -41,7 +42,8 @@ pub fn blocked(
         };
         let memory = memory.get_or_insert_with(|| stacks.memory(&observation.record));
         let past = observation.record.service(&key);
-        // `repeats` is true if the container comes back as the current release has it.
+        // `repeats` is true if the container comes back as the current release has it. Either the
+        // stack carries the deployed definition (`recorded`), or git has not changed it.
         let repeats = stack.recorded.contains(name)
             || !is_change(action, desired, memory)
                 && past.is_some_and(|past| past.image == service.image)
@@ -52,27 +54,31 @@ pub fn blocked(
             blocked.insert(key, encrypted_values(name, &files));
             continue;
         }
+        // The second check is for blanks. It compares with the deployed version, which a renamed
+        // compose service has under its former name. A new or repeated version passes.
         let former = desired.former_key(&key).filter(|_| past.is_none()).unwrap_or(key.clone());
         let (unset, past) = (stack.unset_in(name), observation.record.service(&former));
         let Some(past) = past.filter(|_| !repeats) else { continue };
-        let mut labels = no_longer_passed(&now, past);
+        // Collect the variables that are missing for the first time.
+        let mut missing_names = no_longer_passed(&now, past);
         let container = match observation.containers_of(&former).find(|c| c.state != State::Created)
         {
             Some(container) if !unset.is_empty() => clients.engine()?.inspect(&container.id)?,
             Some(_) | None => None,
         };
-        let new = unset.iter().filter(|it| !was_missing(it, &now, past, container.as_ref()));
-        labels.extend(new.map(|variable| variable.label.as_str()));
-        if !labels.is_empty() {
-            blocked.insert(key, newly_missing(name, &labels));
+        let newly_unset =
+            unset.iter().filter(|it| !was_missing(it, &now, past, container.as_ref()));
+        missing_names.extend(newly_unset.map(|variable| variable.label.as_str()));
+        if !missing_names.is_empty() {
+            blocked.insert(key, newly_missing(name, &missing_names));
         }
     }
     Ok(blocked)
 }
 
-/// Returns true if a definition has an encrypted value. `repeats` is the recorded version that the
-/// container repeats, if any. A value that this version is known to have had in its environment
-/// passes.
+/// Returns true if a definition has an encrypted value. `repeats` is the deployed version, if the
+/// container comes back as that. A value passes if that version is known to have had it in its
+/// environment.
 fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> bool {
     let known = repeats.filter(|past| past.is_known());
     values::encrypted(definition).iter().any(|(place, _)| {
@@ -103,7 +109,12 @@ fn was_missing(
     container: Option<&Inspected>,
 ) -> bool {
     let before = values::with_image(past.definition.clone(), &past.image);
+    // The record lists the variables that were unset at the deployment. That list is not used for
+    // containers that renew took over, and that were not created as git declares (`unlike`).
     let is_recorded = past.unlike.is_none() && past.unset.contains(&variable.id);
+    // A place is a spot of the definition that uses the variable. It passes if the container has
+    // the new value there already. Otherwise the container has to match the record, and the record
+    // has to show the variable as unset, or the same value as the new definition.
     variable.places.iter().all(|place| {
         let [as_now, as_before] = [now, &before].map(|it| has_value(container?, it, place));
         as_now == Some(true)
@@ -117,6 +128,7 @@ fn was_missing(
 fn has_value(container: &Inspected, definition: &Value, place: &str) -> Option<bool> {
     let value = plain(definition.pointer(place)?.as_str()?);
     let (section, key) = place.strip_prefix("/service/")?.split_once('/')?;
+    // Undo the escapes of the JSON pointer.
     let key = key.replace("~1", "/").replace("~0", "~");
     match section {
         "environment" => Some(container.env.0.contains(&format!("{key}={value}"))),

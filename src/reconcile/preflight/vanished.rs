@@ -27,24 +27,26 @@ pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    let mut had = earlier_sources(preflight, candidate);
+    let mut earlier_mounts = earlier_sources(preflight, candidate);
     // The sources of the service's other containers count too. If docker made an empty folder for
     // this container, the others would take that folder for their share.
     let others = preflight.observation.containers.iter().filter(|c| c.state != State::Created);
     let sources = others.flat_map(|container| &container.mounts).filter_map(source_of);
-    had.extend(sources.map(|source| without_links(&source)));
+    earlier_mounts.extend(sources.map(|source| without_links(&source)));
     let resolved = &candidate.stack.resolved;
+    // Of the sources that the new containers mount, check those that the service has had.
     for source in candidate.model().mounts(candidate.declared).declared.values() {
-        if !had.iter().any(|earlier| is_within(&without_links(source), earlier)) {
+        if !earlier_mounts.iter().any(|earlier| is_within(&without_links(source), earlier)) {
             continue;
         }
         let Some(path) = host_path(preflight.clients.engine()?, source)? else { continue };
         // A symbolic link in git comes with the commit, but the place that it leads to may not.
         let path = path.to_string_lossy().into_owned();
-        let end = resolved.linked.get(&path).unwrap_or(&path);
-        let comes = inside(end, preflight.top).is_some_and(|it| resolved.sources.contains_key(&it));
-        if !comes && is_gone(Path::new(end)) {
-            return Ok(Some(problem(candidate.name(), Path::new(end))));
+        let destination = resolved.linked.get(&path).unwrap_or(&path);
+        let comes =
+            inside(destination, preflight.top).is_some_and(|it| resolved.sources.contains_key(&it));
+        if !comes && is_gone(Path::new(destination)) {
+            return Ok(Some(problem(candidate.name(), Path::new(destination))));
         }
     }
     Ok(None)
@@ -104,7 +106,8 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
         let sources = containers.flat_map(|container| &container.mounts).filter_map(source_of);
         return sources.map(|source| without_links(&source)).collect();
     }
-    // An attempt whose container never started has mounted nothing.
+    // The record also shows a change that is not verified yet (`unproven`) as if it were deployed.
+    // Its container has never started here, so it has mounted nothing.
     let is_proven = !preflight.observation.unproven.contains(&candidate.key);
     let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
     let definition = past.map_or(&Value::Null, |past| &past.definition);

@@ -21,7 +21,8 @@ pub enum Source {
     Move,
     /// The old release or data for `renew rollback` or `renew restore` cannot be brought back.
     WayBack,
-    /// The target does not resolve, or it is unknown if a window is open.
+    /// The commit being deployed (the target) does not resolve, or it is unknown if a deploy window
+    /// is open.
     Resolve,
     /// A start that comes before the pulls could not be prepared.
     EarlyStart,
@@ -39,7 +40,8 @@ pub enum Source {
     Preflight,
     /// A changed network cannot be recreated.
     Network,
-    /// The gate or the data guard refuses an action. The action says why.
+    /// An action is refused because too few peers are healthy (the gate), or because it could leave
+    /// data behind (the data guard). The action says why.
     Refusal,
     /// All changes wait, as for a window, or are only observed. The actions say why.
     Deferral,
@@ -58,7 +60,7 @@ pub enum Source {
     Script,
     /// The target has failed before.
     Quarantine,
-    /// The lease is refused, and somebody has to look at it.
+    /// The lease, by which hosts take turns, is refused, and somebody has to look at it.
     Lease,
     /// A compose service asks for a privilege that is neither allowed nor accepted.
     Privilege,
@@ -164,8 +166,10 @@ impl Vetoes {
         self.0.extend(services.into_iter().map(veto));
     }
 
-    /// Lifts the `Source::Image` veto of each moved tag that the run goes ahead without, so that it
-    /// holds back neither files nor commit. The veto stays if one of the `actions` needs that pull.
+    /// Lifts the `Source::Image` veto of each image that also has a `Source::Update` veto. That is
+    /// a moved tag which could not be pulled, and which the run goes ahead without. The failed pull
+    /// then holds back neither files nor commit. The veto stays if one of the `actions` needs that
+    /// pull.
     pub fn spare_updates(&mut self, actions: &[Action]) {
         for image in self.images_of(Source::Update).into_iter().map(Extent::Image) {
             if !actions.iter().any(|action| image.names(action)) {
@@ -185,6 +189,7 @@ impl Vetoes {
             on.names(action)
                 && match action.step {
                     Step::Nothing | Step::Signal => false,
+                    // A delay holds back starts too, but no removal.
                     step if source == Source::Delay => step != Step::Remove,
                     // An existing container may start, unless docker would make an empty folder in
                     // place of a mount that has vanished.
@@ -194,7 +199,8 @@ impl Vetoes {
         })
     }
 
-    /// The first problem of an action's image or compose service, whether or not it stops the action.
+    /// The first problem of an action's image or compose service, whether or not it stops the
+    /// action.
     pub fn about(&self, action: &Action) -> Option<&Problem> {
         self.find(|_, on, _| on.names(action))
     }
@@ -225,8 +231,8 @@ impl Vetoes {
         !self.keep(&Keeps::Files)
     }
 
-    /// Returns true if the files that define a stack may follow git, although the mounted ones stay. They
-    /// may not if the commit is broken or forbidden, or if nothing changes after all.
+    /// Returns true if the files that define a stack may follow git, although the mounted ones
+    /// stay. They may not if the commit is broken or forbidden, or if nothing changes after all.
     pub fn stack_files_may_move(&self) -> bool {
         use Source::*;
         ![WayBack, Resolve, Privilege, Script, Snapshot].into_iter().any(|source| self.has(source))
@@ -278,10 +284,13 @@ impl Vetoes {
         services.into_map()
     }
 
+    /// Returns true if any veto holds back `what`: the files or the commit.
     fn keep(&self, what: &Keeps) -> bool {
         self.0.keys().any(|(source, _)| [what, &Keeps::FilesAndCommit].contains(&&source.keeps()))
     }
 
+    /// Returns the first problem that matches, in the order of the sources. Vetoes without an error
+    /// are skipped.
     fn find(&self, is_it: impl Fn(Source, &Extent, &Problem) -> bool) -> Option<&Problem> {
         self.0
             .iter()

@@ -29,6 +29,7 @@ pub fn changes(
         return Ok((Changes::Allowed, None));
     }
     match in_windows(&service.windows, clients.clock.now()) {
+        // A stack in a renamed folder looks new, but is no first deployment.
         (Changes::Deferred(_), _)
             if !is_renamed(service, record) && is_first(clients, stacks, record)? =>
         {
@@ -43,6 +44,8 @@ pub fn is_renamed(service: &Service, record: &Record) -> bool {
     !record.is_release() && service.discovered.as_ref().is_some_and(|stack| stack.moved.is_some())
 }
 
+/// Allows changes if there are no windows, or one is open. The text of `Changes::Deferred` says
+/// until when the changes wait.
 fn in_windows(windows: &[Window], now: DateTime<Utc>) -> (Changes, Option<Problem>) {
     if windows.is_empty() {
         return (Changes::Allowed, None);

@@ -71,37 +71,49 @@ impl Admission {
         predict_run: PredictRun,
     ) -> Resumable<Course> {
         for check in Check::ALL.iter().filter(|it| it.applies_to(scope.kind)).skip(self.n_passed) {
+            // The actions that this run has carried out already, such as starts before the pulls.
             let tried = &applied.tried;
             match check {
+                // If the peer hosts agreed to a stop before a pull, that answer is too old.
                 Check::Gate => plan.ask_gate_again(scope, tried)?,
                 Check::Ties => missing_images::hold_tied(scope, plan, record, tried)?,
+                // If a moved tag could not be pulled, other changes go ahead on the present image.
                 Check::Updates => skipped_updates::go_ahead(scope, plan, record, tried)?,
                 Check::Builds => builds::veto_unbuilt(scope, plan),
                 Check::Approval => {
+                    // Whether a change needs approval may have been left open until the pulls were
+                    // over. A new plan then defers the changes that do.
                     if plan.target.question.falls_due() {
                         plan.observe_again(scope, record)?;
                         plan.revise(scope, tried)?;
                     }
                     plan.target.question.close();
                 }
+                // Changes wait while a one-shot runs on data that needs a snapshot.
                 Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
+                // A container that is down and cannot follow git comes back in its old version.
                 Check::Down => down::fall_back(scope, plan, record, tried, predict_run)?,
                 Check::Lease if scope.service.lease.is_none() => {}
                 Check::Lease if scope.is_preview() => {
                     applied.slot = Some(lease::foresee(scope, plan, record)?)
                 }
                 Check::Lease => lease::take(scope, plan, record, tried, notes)?,
+                // A check above may have put a compose service back on its deployed version, whose
+                // image may have to be pulled again.
                 Check::LostImages if !pull::lacks_released_image(plan) => {}
                 Check::LostImages => {
                     if let Some(pulling) = Pulling::select(scope, plan)? {
                         return Ok(Course::PullAgain(pulling));
                     }
                 }
+                // Wait for a service that is creating a network, volume or container for this one.
                 Check::Provider => handover::await_provider(scope, plan, &mut self.lock)?,
                 Check::Repository => {
                     preflight::await_repository(scope, &plan.target, &mut self.lock)?
                 }
                 Check::Preflight => {
+                    // Find the containers that are known to fail, given the ports, names and data
+                    // that other services give up or take in this pass.
                     let impossible = match scope.is_preview() {
                         true => handover::predict(scope, plan, predict_run)?,
                         false => {
@@ -112,17 +124,21 @@ impl Admission {
                     let foreseen = |other: &_| succession::foreseen(scope.cx, other, predict_run);
                     writers::veto_waits_for_person(scope, plan, tried, foreseen)?;
                     succession::await_renamed(scope, plan, predict_run);
+                    // A failed pull that no action needs any more must not hold back the commit.
                     plan.vetoes.spare_updates(&plan.actions);
                 }
+                // A compose service that has failed again and again is left alone for a while.
                 Check::BackOff => notes.extend(backoff::veto(scope, plan, record, tried)),
                 Check::Handover => preflight::line_up_turns(scope, plan, tried),
                 Check::OldImages => {
+                    // `Extent::LeftOut` stops no further action. This veto supplies the error.
                     let missing = preflight::missing_rollback_image(plan);
                     plan.vetoes.add(Source::OldImage, Extent::LeftOut, missing);
                 }
                 Check::Networks => networks::veto(scope, plan, tried)?,
                 Check::Refusals => preflight::veto_refused(scope, plan, record, tried)?,
                 Check::Files => denied::veto(scope, plan),
+                // A rollback by hand or a restore of data needs an old release that can be created.
                 Check::WayBack => match way_back::check(scope, plan, record, applied, notes)? {
                     WayBack::Blocked => return Ok(Course::NoWayBack),
                     WayBack::Clear(Some(clearing)) => return Ok(Course::Restore(clearing)),

@@ -22,6 +22,10 @@
 //! If the attempt cannot be stored, a tag cannot move or a network cannot be removed, no container
 //! is created, but stopped ones are still started. The waves return `Halt::Wait` while containers
 //! come up. The next call then skips the preparations and continues the waves.
+//!
+//! An action `makes` if compose creates containers for it, and `starts_again` if it only starts
+//! existing ones. `unproven` lists the compose services whose containers an earlier run has created
+//! and not verified.
 
 pub mod archive;
 pub mod early;
@@ -71,9 +75,11 @@ pub fn prepare(
     todo: &Todo,
     applied: &Applied,
 ) -> Result<Option<OutageWatch>, Problem> {
+    // A restore of data has removed containers that do not run again yet.
     let has_restored = !plan.observation.record.data.removed.is_empty();
-    // After a restore or a failed change, the URL has to answer again if it ever has. If a snapshot
-    // has stopped containers, that step has asked the URL beforehand.
+    // After a restore or a failed change, the URL has to answer again if it ever has. Otherwise it
+    // is asked now, unless the actions only start existing containers. If a snapshot has stopped
+    // containers, that step has asked the URL beforehand.
     if has_restored || todo.actions.iter().any(|action| plan.undoes(action)) {
         plan.gate(scope).expect_answer();
     } else if applied.stopped.is_empty()
@@ -118,22 +124,22 @@ impl Applying {
         Applying::new(Part::Restart, Todo { actions, ..Todo::default() })
     }
 
-    /// If `prepared` is an error, keeps only the actions that `remain` possible, and enters the
-    /// error into the plan as the reason for dropping the others. Does nothing otherwise.
+    /// Handles the result of one preparation. If it has failed, only the actions that `is_possible`
+    /// accepts are kept. The error goes into the plan as the reason for dropping the others.
     fn give_up(
         &mut self,
         plan: &mut Plan,
         prepared: Result<(), Problem>,
-        remain: fn(&Action) -> bool,
+        is_possible: fn(&Action) -> bool,
     ) {
         let source =
             if self.part == Part::EarlyStarts { Source::EarlyStart } else { Source::Attempt };
-        self.todo.actions.retain(|action| prepared.is_ok() || remain(action));
+        self.todo.actions.retain(|action| prepared.is_ok() || is_possible(action));
         plan.vetoes.add(source, Extent::LeftOut, prepared.err());
     }
 
-    /// Carries out the actions and observes the result. If the attempt cannot be stored first, or an
-    /// image cannot get its name, it only starts stopped containers.
+    /// Carries out the actions and observes the result. If the attempt cannot be stored first, or
+    /// an image cannot get its name, it only starts stopped containers.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -145,24 +151,29 @@ impl Applying {
         let postponed = if self.remaining.is_some() {
             self.run_waves(scope, plan, applied)?
         } else {
+            // A restart after a snapshot does not verify the changes of earlier runs.
             plan.observation.unproven.retain(|_| self.part != Part::Restart);
+            // An earlier `start_first` change may have renamed containers and never created their
+            // successors.
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, turns, .. } = &self.todo;
             self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
-            // The snapshot step has noted which containers were healthy before it stopped them.
+            // Note which containers are healthy, since the change is judged against that. If a
+            // snapshot has stopped containers, that step has noted it before the stop.
             if applied.stopped.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {
                 applied.initial_state = plan.initial_state(scope, record, actions)?;
             }
-            // A container that is only to be started is at risk too: it is replaced if one of its
-            // networks is gone.
+            // Note the networks that were joined by hand. A container that is only to be started is
+            // at risk too: it is replaced if one of its networks is gone.
             let at_risk =
                 actions.iter().filter(|it| it.makes() || it.starts_again()).map(Action::key);
             self.todo.extra_networks.clone_from(&record.pending.networks);
             extra_networks::remember(scope, plan, at_risk, &mut self.todo.extra_networks)?;
+            // Store the attempt and move the tags. If either fails, only existing containers start.
             let (outgoing, stored) = store_attempt(scope, plan, record, &self.todo, applied);
             self.give_up(plan, stored, Action::starts_again);
             let moved = tags::move_for(scope, plan, record, &self.todo.actions);
@@ -177,10 +188,13 @@ impl Applying {
             if !scope.cx.clients.stop.may_change() {
                 return Err(Problem::interrupted().into());
             }
+            // Save the logs of failed containers before they go, unless the snapshot step has.
             if !scope.is_rollback() && applied.stopped.is_empty() {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);
+            // The downtime of a running container is measured only if it has run well until now,
+            // which the second of these times says.
             let is_well = |key: &ServiceKey| applied.initial_state.times(key).1.is_some();
             downtime::before(
                 scope.cx.clients,
@@ -195,6 +209,8 @@ impl Applying {
                 self.run_waves(scope, plan, applied)
             })?
         };
+        // The waves are over. Note which actions they have left for a later run, and observe the
+        // result.
         for action in self.todo.actions.drain(..) {
             if postponed.contains(&action.key()) {
                 applied.postponed.push(action);
@@ -228,6 +244,7 @@ impl Applying {
         if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
             apply.tree = Tree::Follows;
         }
+        // If a compose service goes back to its release, the stacks are applied in reverse order.
         if actions.iter().any(|action| plan.target.restores(&action.key())) {
             apply.sequence = Sequence::Backward;
         }
@@ -273,7 +290,7 @@ fn store_attempt(
 ) -> (Retainers, Result<(), Problem>) {
     let Plan { target, observation, .. } = plan;
     let (stacks, desired) = (target.effective_stacks(), target.effective());
-    let mut begun = attempt::begin(
+    let mut new_record = attempt::begin(
         record,
         &todo.actions,
         stacks,
@@ -282,20 +299,23 @@ fn store_attempt(
         &todo.unmoved,
         initial_state,
     );
-    succession::begin(&mut begun, &plan.successors);
+    // If this stack is about to be removed in favour of others, those are noted.
+    succession::begin(&mut new_record, &plan.successors);
     // A consent to changed mounts (`renew accept`) is marked as used when git's version is created.
     // It ends when the old version is created again.
     for key in todo.actions.iter().filter(|action| action.makes()).map(Action::key) {
         match target.follows_git(&key) {
-            true => accepted::use_mounts(&mut begun, &key),
-            false => accepted::end_used_mounts(&mut begun, &key),
+            true => accepted::use_mounts(&mut new_record, &key),
+            false => accepted::end_used_mounts(&mut new_record, &key),
         }
     }
     // The consent to replace a file ends once the file has been replaced. Nobody has agreed to give
     // up what the old version writes there after a rollback.
-    begun.accepted.retain(|accepted| !scope.cx.worktree.diff().has_used(accepted));
-    begun.pending.networks.clone_from(&todo.extra_networks);
-    begun.local_url_answered = plan.gate(scope).answered();
+    new_record.accepted.retain(|accepted| !scope.cx.worktree.diff().has_used(accepted));
+    new_record.pending.networks.clone_from(&todo.extra_networks);
+    new_record.local_url_answered = plan.gate(scope).answered();
+    // The changes are the actions that deploy something from git, unlike those that only heal. What
+    // somebody has deployed by hand, and this run judges, counts too.
     let comparison = Comparison::new(plan, record);
     let mut changes: Vec<_> =
         todo.actions.iter().filter(|action| comparison.is_change(action)).chain(by_hand).collect();
@@ -303,16 +323,20 @@ fn store_attempt(
     // A rollback does not protect the images that it replaces, and notes no moves of data for them.
     changes.retain(|_| !scope.is_rollback());
     let outgoing = retain::outgoing(record, changes.iter().copied(), observation);
-    begun.images.retained.extend(outgoing.clone());
-    let made = todo.actions.iter().filter(|action| action.makes()).map(Action::key);
-    let stored = made
+    new_record.images.retained.extend(outgoing.clone());
+    // Three notes on data have to be taken before new containers can write to it: the mounts that
+    // are still vacant after a stack has moved to another directory, who else uses data that a
+    // compose service gets for the first time, and the data that a person has moved for this
+    // change. Then the lease and the record are stored. The first failure ends the chain.
+    let to_create = todo.actions.iter().filter(|action| action.makes()).map(Action::key);
+    let stored = to_create
         .filter(|key| target.follows_git(key))
-        .try_for_each(|key| move_over::note(scope.cx, (stacks, desired), &key, &mut begun))
+        .try_for_each(|key| move_over::note(scope.cx, (stacks, desired), &key, &mut new_record))
         .and_then(|()| writers::note_arrivals(scope, plan, &todo.actions, record.lock))
         .and_then(|()| scope.cx.clients.engine())
-        .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut begun))
+        .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut new_record))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
-        .and_then(|()| record.replace(begun));
+        .and_then(|()| record.replace(new_record));
     (
         outgoing,
         stored.and_then(|()| if replaces_release { archive::add(scope, record) } else { Ok(()) }),
@@ -332,10 +356,12 @@ fn remove_networks(
     let way = if scope.is_rollback() { Way::Back } else { Way::Ordinary };
     for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
         let apply = applier(scope, plan, todo, &initial_state);
+        // `release` stops the containers in the changed networks, and removes those networks.
         for network in apply.release((stack, desired), (&todo.actions, way), record)? {
             if let Renewal::Impossible(_, problem) = &network.renewal {
                 notes.push(format!("{}; so it is not taken back", problem.message));
             }
+            // The plan has a record of its own, which has to agree with the stored one.
             note_network(record, desired, &network);
             note_network(&mut plan.observation.record, desired, &network);
             // The containers are down by now, and must be created even if the disk has just filled.
@@ -355,6 +381,7 @@ fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetw
         record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
         return;
     }
+    // `topology` has the hash of the definition of each network and volume, by its key.
     let (key, Some(project)) = (&network.danger.topology, record.projects.get_mut(&stack.project))
     else {
         return;

@@ -154,7 +154,6 @@ fn add_course(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
-
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let first = report.notes.len();

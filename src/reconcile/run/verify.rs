@@ -45,7 +45,6 @@ impl Verifying {
         scope: RunScope<'_>,
         plan: &Plan,
         record: &Record,
-
         applied: &mut Applied,
     ) -> Resumable<()> {
         loop {

@@ -17,7 +17,8 @@ use crate::stacks::stack::Stack;
 use crate::sys::disk::folders;
 use crate::sys::disk::fs::real;
 
-/// Paths that hold no data of an application, with all below them. People often mount them without `:ro`.
+/// Paths that hold no data of an application, with all below them. People often mount them without
+/// `:ro`.
 const SYSTEM: [&str; 17] = [
     "/boot",
     "/dev",
@@ -42,7 +43,8 @@ const SYSTEM_ITSELF: [&str; 4] = ["/", "/etc", "/tmp", "/var/log"];
 /// The folder in which a desktop mounts disks.
 const DISKS: &str = "/run/media";
 
-/// Folders whose content the host uses too. It may be an application's, but must not go back in time.
+/// Folders whose content the host uses too. It may be an application's, but must not go back in
+/// time.
 const OF_HOST: [&str; 4] = ["/etc", "/usr", "/var/lib/docker", "/var/log"];
 
 /// Lists the writable mounts of the `stacks` and of their containers, apart from sockets, devices,
@@ -71,7 +73,8 @@ pub fn find(cx: &Context<'_>, stacks: &[Stack]) -> Result<Places, Problem> {
 /// # Errors
 /// Fails if git does not answer.
 pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem> {
-    let (top, opened) = (real(cx.git.top()), real(&cx.state.opened()));
+    // `decrypted_dir` is the folder in which renew keeps the decrypted files that containers mount.
+    let (top, decrypted_dir) = (real(cx.git.top()), real(&cx.state.opened()));
     let may_be_tracked =
         places.keys().any(|it| matches!(it, Data::Path(it) if it.starts_with(&top)));
     let listing = may_be_tracked.then(|| tree::list(cx.git, &cx.target.tree)).transpose()?;
@@ -83,7 +86,7 @@ pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem
         Data::Volume(_) => true,
         Data::Path(path) => {
             let is_from_git = is_tracked(path) && folders::has_only(path, &is_tracked);
-            !is_from_git && !is_of_system(path) && !path.starts_with(&opened)
+            !is_from_git && !is_of_system(path) && !path.starts_with(&decrypted_dir)
         }
     });
     Ok(places)

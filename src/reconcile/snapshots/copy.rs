@@ -70,11 +70,11 @@ enum Step {
 }
 
 impl Step {
-    fn job(self, copy: &DataCopy) -> Job {
-        let deadline = DEADLINE_MIN + Duration::from_secs(copy.bytes / BYTES_PER_SECOND_MIN);
+    fn job(self, snapshot: &DataCopy) -> Job {
+        let deadline = DEADLINE_MIN + Duration::from_secs(snapshot.bytes / BYTES_PER_SECOND_MIN);
         match self {
-            Step::Fill => folders::copy_job(&copy.place, &copy.path, deadline),
-            Step::Flush => folders::flush_job(&copy.path, deadline),
+            Step::Fill => folders::copy_job(&snapshot.place, &snapshot.path, deadline),
+            Step::Flush => folders::flush_job(&snapshot.path, deadline),
         }
     }
 }
@@ -85,11 +85,11 @@ impl Copying {
     /// # Errors
     /// Fails if a folder cannot be made, or could not be exchanged with the data.
     pub fn prepare(copies: Vec<DataCopy>, running: &Path) -> Result<Copying, Problem> {
-        for copy in &copies {
-            folders::make_place_for(&copy.path)
-                .and_then(|()| folders::inherit_nocow(&copy.place, &copy.path))
+        for snapshot in &copies {
+            folders::make_place_for(&snapshot.path)
+                .and_then(|()| folders::inherit_nocow(&snapshot.place, &snapshot.path))
                 .map_err(|cause| {
-                    let mut problem = failed(format!("{}: {cause}", copy.of));
+                    let mut problem = failed(format!("{}: {cause}", snapshot.of));
                     if cause.kind() == io::ErrorKind::Unsupported {
                         MOVE_OR_LEAVE_OUT.clone_into(&mut problem.resolution);
                     }
@@ -101,8 +101,9 @@ impl Copying {
         Ok(Copying { copies, steps, running: running.to_path_buf(), child: None, began: None })
     }
 
-    /// Continues copying until all folders are complete. All writers must have been down `since`
-    /// that time. Returns the inode of each folder of the snapshot, by its path.
+    /// Continues copying until all folders are complete. While a child works, it returns a `Halt`
+    /// that asks to be called again. All writers must have been down `since` that time. Returns the
+    /// inode of each folder of the snapshot, by its path.
     ///
     /// # Errors
     /// Fails if copying does, if a writer has run meanwhile, or if renew has to stop at once.
@@ -140,12 +141,13 @@ impl Copying {
         Ok(self.inodes()?)
     }
 
+    /// The inode of each folder of the snapshot. Fails if that folder or the data was moved.
     fn inodes(&self) -> Result<Vec<(PathBuf, u64)>, Problem> {
-        let of = |copy: &DataCopy| {
-            let inode = folders::inode(&copy.place).and(folders::inode(&copy.path));
+        let of = |snapshot: &DataCopy| {
+            let inode = folders::inode(&snapshot.place).and(folders::inode(&snapshot.path));
             Ok((
-                copy.path.clone(),
-                inode.ok_or_else(|| failed(format!("{} was moved meanwhile", copy.of)))?,
+                snapshot.path.clone(),
+                inode.ok_or_else(|| failed(format!("{} was moved meanwhile", snapshot.of)))?,
             ))
         };
         self.copies.iter().map(of).collect()
@@ -159,7 +161,8 @@ impl Copying {
         since: DateTime<Utc>,
     ) -> Result<(), Problem> {
         let engine = clients.engine()?;
-        let places: Vec<&Path> = self.copies.iter().map(|copy| copy.place.as_path()).collect();
+        let places: Vec<&Path> =
+            self.copies.iter().map(|snapshot| snapshot.place.as_path()).collect();
         let Users { own, foreign_writer } = Users::of(engine, &places, |_| true)?;
         let disturbed =
             |name: &str| Err(failed(format!("the container {name} was started during the copy")));

@@ -34,6 +34,8 @@ pub fn of(scanner: &DataScanner<'_>) -> Result<Vec<Cover>, Problem> {
         let mut of_stack: Listed = listed.clone();
         of_stack.retain(|_, wanted| !wanted.declaring.is_disjoint(&keys));
         let scan = scanner.scan(&of_stack, &DataRecord::default(), &own)?;
+        // Data that is not copied counts as unlisted only if `left_out` explains no gap of this
+        // stack.
         let mut uncopied = scanner.uncopied(&scan.parts)?;
         uncopied.retain(|_, users| scan.left_out.is_empty() && !users.is_disjoint(&keys));
         of_stack.retain(|folder, _| !scan.left_out.contains_key(folder));

@@ -29,10 +29,12 @@ use crate::sys::disk::folders::Limit;
 use crate::sys::disk::fs::free_bytes;
 use crate::text::size::bytes;
 
-/// The most files of a folder that `snapshot: true` takes. Counting a media library would hold up each plan.
+/// The most files of a folder that `snapshot: true` takes. Counting a media library would hold up
+/// each plan.
 const FILES_MAX: usize = 50_000;
 
-/// The data that `snapshot` asks for, by its folders. A folder within another is copied with that one.
+/// The data that `snapshot` asks for, by its folders. A folder within another is copied with that
+/// one.
 pub type Listed = BTreeMap<PathBuf, Wanted>;
 
 /// One volume or folder that `snapshot` asks for.
@@ -168,7 +170,8 @@ impl DataScanner<'_> {
         Ok(all)
     }
 
-    /// Lists the obstacles that any later snapshot would meet, whatever the size of the data is then.
+    /// Lists the obstacles that any later snapshot would meet, whatever the size of the data is
+    /// then.
     pub fn lasting_obstacles(&self) -> Vec<Problem> {
         if self.service.snapshot.data.is_empty() {
             return Vec::new();
@@ -196,6 +199,7 @@ impl DataScanner<'_> {
         own: &Keys,
     ) -> Result<DataScan, Problem> {
         let (mut scan, mut optional) = (DataScan::default(), Vec::new());
+        // Measure everything. Data that a list names is required, and the rest is optional.
         for (folder, wanted) in listed {
             match (self.measure(wanted, own), &wanted.origin) {
                 (part, Origin::Named) => scan.parts.extend(part?),
@@ -204,6 +208,8 @@ impl DataScanner<'_> {
             }
         }
         scan.in_the_way = self.check_space(&scan.parts, earlier)?;
+        // Without a usable `cp` and `sync` nothing can be copied, which is an error only for
+        // required data.
         if scan.parts.len() + optional.len() > 0
             && let Err(problem) = self.obstacles().try_programs()
         {
@@ -235,6 +241,7 @@ impl DataScanner<'_> {
         if let Origin::Unfit(obstacle) = origin {
             return Err(obstacle.clone());
         }
+        // The compose service asks for more of the host than the configuration allows.
         if let Some(denied) = not_allowed(self.desired, declaring.iter().cloned()) {
             return Err(impossible(&denied.message, denied.resolution.clone()));
         }
@@ -248,6 +255,7 @@ impl DataScanner<'_> {
             Origin::Named => folders::size(&place).map_err(|cause| denied(data, &cause))?,
             Origin::Found | Origin::Unfit(_) => self.size_within_limits(data, &place)?,
         };
+        // The snapshot will lie beside the data, so that file system decides what it costs.
         let beside = place.parent().unwrap_or(&place);
         let facts =
             folders::has_reflinks(beside).and_then(|has| Ok((has, beside.metadata()?.dev())));
@@ -288,12 +296,12 @@ impl DataScanner<'_> {
             let beside = part.place.parent().unwrap_or(&part.place);
             by_disk.entry(part.disk).or_insert((beside, 0)).1 += part.cost;
         }
-        let (all, limit) =
+        let (total, limit) =
             (by_disk.values().map(|(_, bytes)| bytes).sum(), self.service.snapshot.max_bytes);
-        if all > limit {
+        if total > limit {
             let message = format!(
                 "the snapshot would copy {}, and snapshot_max_bytes is {}",
-                bytes(all),
+                bytes(total),
                 bytes(limit)
             );
             let resolution = "raise snapshot_max_bytes, or name less data in snapshot";
@@ -304,13 +312,14 @@ impl DataScanner<'_> {
             let (free, floor) =
                 (free_bytes(folder).unwrap_or(u64::MAX), self.cx.config.disk_floor_bytes);
             let lacking = needed.saturating_add(floor).saturating_sub(free);
+            // If space is lacking, all spare snapshots on this disk give way.
             let spare = || {
                 earlier.at(CopyStage::Kept).filter(|it| {
                     lacking > 0 && it.is_spare && folders::device(&it.path) == Some(disk)
                 })
             };
-            in_the_way.extend(spare().map(|copy| copy.path.clone()));
-            if lacking > spare().map(|copy| copy.bytes).sum() {
+            in_the_way.extend(spare().map(|snapshot| snapshot.path.clone()));
+            if lacking > spare().map(|snapshot| snapshot.bytes).sum() {
                 let [needed, free, floor] = [needed, free, floor].map(bytes);
                 let message = format!(
                     "the snapshot needs {needed} in {}, where {free} are free and disk_floor is {floor}",

@@ -39,7 +39,8 @@ pub struct Members<'a> {
 }
 
 impl Members<'_> {
-    /// Finds their ties to each other and to the data in `places`.
+    /// Finds their ties to each other and to the data in `places`: what each writes, whom it calls,
+    /// and how it can be reached from outside.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -50,6 +51,9 @@ impl Members<'_> {
             let is_local = ["bridge", "host", "null"].contains(&network.driver.as_str());
             open_networks.extend((!is_local).then_some(network.name));
         }
+        // The graph gets three kinds of ties: shared namespaces, volumes or restarts
+        // (`with_parents`), `depends_on`, and host names in a definition or in the routes of a
+        // proxy.
         let mut graph = Graph::default().with_parents(ties(self.desired));
         let mut members = BTreeMap::new();
         for key in &self.keys {
@@ -71,29 +75,32 @@ impl Members<'_> {
     }
 
     /// The image id that each of these compose services has, so that a snapshot can be matched with
-    /// the release that wrote it. For a container of the release the id comes from the `record`,
-    /// whose ids stay valid.
+    /// the release that wrote it. A release is a version that was deployed and verified. For a
+    /// container of the release the id comes from the `record`, whose ids stay valid.
     pub fn writers(&self, keys: &Keys, record: &Record) -> Writers {
         let image = |key: &ServiceKey| {
-            let past = record.service(key);
+            let released = record.service(key);
             // The container of a one-shot stays when its release is rolled back, so it may have a
-            // later image than the release.
-            let is_done = past.is_some_and(|it| it.completed) && record.attempt(key).is_none();
-            let other = self
+            // later image than the release. It is ignored unless a change of it (an attempt) is
+            // open.
+            let is_finished_job =
+                released.is_some_and(|it| it.completed) && record.attempt(key).is_none();
+            let unreleased = self
                 .observation
                 .containers_of(key)
-                .find(|it| !is_of_release(record, it) && !is_done);
-            other.map(|it| &it.image_id.0).or(past.map(|it| &it.image_id)).cloned()
+                .find(|it| !is_of_release(record, it) && !is_finished_job);
+            unreleased.map(|it| &it.image_id.0).or(released.map(|it| &it.image_id)).cloned()
         };
         keys.iter().map(|key| (key.clone(), image(key).unwrap_or_default())).collect()
     }
 
-    /// Lists the containers of these compose services that have run `since` a time. A `pre_start` hook
-    /// counts as a run of its container.
+    /// Lists the containers of these compose services that have run `since` a time. A `pre_start`
+    /// hook counts as a run of its container.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn ran(&self, keys: &Keys, since: DateTime<Utc>) -> Result<Vec<&Container>, Problem> {
+        // `outgoing` has the old containers that still run beside their successors.
         let (all, mut found) =
             (self.observation.containers.iter().chain(&self.observation.outgoing), Vec::new());
         for container in all.filter(|container| keys.contains(&container.key())) {
@@ -122,7 +129,8 @@ impl Members<'_> {
         mounted_text(mounts.filter(|it| it.destination.contains("/etc/")))
     }
 
-    /// Returns true if the definition or the `routes` of a compose service name an `other` as a host.
+    /// Returns true if the definition or the `routes` of a compose service name an `other` as a
+    /// host.
     fn names(&self, key: &ServiceKey, routes: &str, other: &ServiceKey) -> bool {
         let hosts = self.host_names(other);
         hosts.are_in(routes) || self.definitions(key).any(|it| hosts.are_in_definition(it))
@@ -163,6 +171,8 @@ impl Members<'_> {
         Ok(found.into_iter().cloned().collect())
     }
 
+    /// Classifies a compose service. A `Job` is a one-shot that has completed before or that others
+    /// wait for. A `Proxy` is known by the name of its image, and keeps running during a snapshot.
     fn role(&self, model: Model<'_>, key: &ServiceKey, definition: &Value) -> Role {
         let past = self.observation.record.service(key);
         let awaits = |on: &BTreeMap<_, _>| on.get(&key.service) == Some(&Condition::Completed);
@@ -208,6 +218,7 @@ fn reach(
     let mut networks = model.networks_of(&key.service);
     networks.extend((!["", "none", "bridge"].contains(&mode)).then(|| mode.to_owned()));
     let labels = &definition["labels"];
+    // Labels for Traefik or Caddy make a proxy send requests to it.
     let is_route = |label: &String| {
         label.starts_with("traefik.") && labels["traefik.enable"] != "false"
             || label.starts_with("caddy")

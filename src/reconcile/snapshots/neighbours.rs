@@ -52,7 +52,8 @@ impl<'a> Neighbourhood<'a> {
         Ok(Neighbourhood { engine, traffic, own, containers, inspected: RefCell::default() })
     }
 
-    /// The compose services of the service that have run since the snapshot, apart from `members`.
+    /// The compose services of the service that have run since the snapshot, apart from the given
+    /// `members`.
     pub fn beside(&self, members: &Keys) -> Result<Keys, Problem> {
         let mut found = Keys::new();
         for container in self.containers.values() {
@@ -68,21 +69,23 @@ impl<'a> Neighbourhood<'a> {
     /// The other containers that have run since the snapshot and share a network, a network
     /// namespace or a Unix socket with `container`. Its own replicas are left out.
     pub fn around(&self, container: &Container) -> Result<Vec<Neighbour>, Problem> {
-        let (seen, mut found) = (self.inspect(container)?, Vec::new());
+        let (inspected, mut found) = (self.inspect(container)?, Vec::new());
         let provider = self.provider(container)?;
-        let sockets = seen.as_ref().map(folders_with_sockets).unwrap_or_default();
+        let sockets = inspected.as_ref().map(folders_with_sockets).unwrap_or_default();
         for other in self.containers.values() {
             let key = self.key_of(other);
             if key.as_ref().is_some_and(|key| container.belongs_to(key)) {
                 continue;
             }
-            let of_other = self.provider(other)?;
+            let other_provider = self.provider(other)?;
             let mounts = if sockets.is_empty() { Vec::new() } else { mounted_by(other) };
             let shares_socket = mounts.iter().any(|it| sockets.iter().any(|own| it.overlaps(own)));
-            let contact = if of_other.id == provider.id || shares_socket {
+            // Calls over loopback or a Unix socket cannot be observed, so such a contact is
+            // `Direct`. In a common network, the observed traffic decides.
+            let contact = if other_provider.id == provider.id || shares_socket {
                 Contact::Direct
-            } else if let Some(addresses) = addresses_beside(of_other, provider) {
-                self.contact(seen.as_ref(), of_other, &addresses)?
+            } else if let Some(addresses) = addresses_beside(other_provider, provider) {
+                self.contact(inspected.as_ref(), other_provider, &addresses)?
             } else {
                 continue;
             };
@@ -120,6 +123,7 @@ impl<'a> Neighbourhood<'a> {
         Some(container.key()).filter(|key| self.own.contains(key) && !container.is_one_off())
     }
 
+    /// Returns true if a container has run since the snapshot, or is gone and so may have.
     fn has_run(&self, container: &Container) -> Result<bool, Problem> {
         Ok(self.traffic.running.contains_key(&container.id)
             || self.inspect(container)?.is_none_or(|seen| has_run(&seen, self.traffic.since)))
@@ -141,8 +145,8 @@ impl<'a> Neighbourhood<'a> {
     }
 }
 
-/// Returns true if a container runs and others could call it: on a port, on a socket in a mount, or on
-/// the loopback address of a network that it shares.
+/// Returns true if a container runs and others could call it: on a port, on a socket in a mount, or
+/// on the loopback address of a network that it shares.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -157,7 +161,8 @@ pub fn takes_calls(clients: &Clients<'_>, container: &Inspected) -> Result<bool,
         && (container.network_mode == "host" || !siblings(clients, container)?.is_empty()))
 }
 
-/// The addresses of a container in the networks that it shares with an `other`; `None` if there are no such.
+/// The addresses of a container in the networks that it shares with an `other`; `None` if there are
+/// no such.
 fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAddr>> {
     let mut shared = container.networks.clone();
     shared.retain(|network| {

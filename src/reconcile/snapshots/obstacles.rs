@@ -94,6 +94,7 @@ impl Obstacles<'_> {
             },
         };
         let place = self.without_links(data, &folder)?;
+        // If renew runs in a container, it must be able to write beside the folder.
         require_exchange(&place).map_err(|it| impossible(&it.message, it.resolution.clone()))?;
         self.check_untracked(data, &place)?;
         self.check_holder(data, &place)?;
@@ -121,6 +122,7 @@ impl Obstacles<'_> {
         Ok(Some(place))
     }
 
+    /// Checks that the file system beside the data can exchange two folders in one step.
     fn check_exchange(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let beside = place.parent().unwrap_or(place);
         if self.probe == Probe::InDoubt && folders::is_known_to_exchange(beside) {
@@ -132,7 +134,8 @@ impl Obstacles<'_> {
         })
     }
 
-    /// Follows the links on the way to a folder, unless a container could have made one.
+    /// Follows the symbolic links on the way to a folder. Refuses a link that lies in a writable
+    /// mount, since a container could have made it or could replace it.
     fn without_links(&self, data: &Data, folder: &Path) -> Result<PathBuf, Problem> {
         let mut links = Vec::new();
         let place = follow_links(folder, |entry| {
@@ -164,6 +167,8 @@ impl Obstacles<'_> {
     /// Refuses a folder with files that are in git, since a restore would take those back too.
     fn check_untracked(&self, data: &Data, place: &Path) -> Result<(), Problem> {
         let top = real(self.cx.git.top());
+        // The path of the data within the working tree. It is empty if the data contains the whole
+        // tree.
         let inside =
             place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
         let Some(inside) = inside else { return Ok(()) };

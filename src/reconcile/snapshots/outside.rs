@@ -25,7 +25,8 @@ use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 
-/// The surroundings of one circle.
+/// The surroundings of one circle. The field `members` has all compose services of the service,
+/// whereas `circle.members` has only those of the circle.
 pub struct Outside<'a> {
     pub state: &'a StateDir,
     pub members: &'a Members<'a>,
@@ -41,6 +42,8 @@ impl Outside<'_> {
     /// Fails if the engine does not answer.
     pub fn tie(&self) -> Result<Option<OutsideTie>, Problem> {
         let Members { engine, keys, .. } = self.members;
+        // Collect the containers that are not of this service. An orphan that renew has stopped,
+        // because its compose service left git, does not count.
         let mut others = engine.lasting_containers()?;
         others.retain(|it| !keys.contains(&it.key()) && !it.is_renew());
         others.retain(|it| !is_stopped_orphan(self.state, it));
@@ -49,6 +52,7 @@ impl Outside<'_> {
         others.retain(|it| {
             it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
         });
+        // The first kind of tie: one of them mounts data of the circle.
         for (place, wanted) in self.listed.iter().filter(|(it, _)| self.circle.places.contains(*it))
         {
             if let Some(other) = Users::mounting(engine, others.clone(), &[place])?.pop() {
@@ -58,13 +62,16 @@ impl Outside<'_> {
                 }));
             }
         }
-        // A member may reach its database through a pool or a back end without data.
+        // The second kind: a variable names a database that would not go back. A member may reach
+        // its database through a pool or a back end without data, so everything that it calls
+        // (`needs`) is searched too.
         let callers: Keys =
             self.circle.members.iter().flat_map(|key| self.ties.needs(key)).collect();
         for key in callers {
-            let known = self.databases_beside(&key, &others)?;
+            let database_names = self.databases_beside(&key, &others)?;
             for (variable, value) in self.variables(&key)? {
-                let hosts = databases::hosts(&variable, &value, |host| known.contains(host));
+                let hosts =
+                    databases::hosts(&variable, &value, |host| database_names.contains(host));
                 if hosts.iter().any(|host| self.is_outside(&key, host)) {
                     return Ok(Some(OutsideTie::Database { key, variable }));
                 }
@@ -115,6 +122,8 @@ impl Outside<'_> {
     fn is_outside(&self, key: &ServiceKey, host: &Host) -> bool {
         let mut own = self.members.keys.iter();
         match host {
+            // `localhost` leads outside only through the network of the host or of another
+            // container.
             Host::Local => {
                 let mut modes =
                     self.members.definitions(key).filter_map(|it| it["network_mode"].as_str());
@@ -142,6 +151,7 @@ impl Outside<'_> {
         let links = definitions.filter_map(|it| it["links"].as_array()).flatten();
         let links = links.filter_map(|link| link.as_str()?.split_once(':'));
         names.extend(links.filter(|(to, _)| *to == key.service).map(|(_, alias)| alias.to_owned()));
+        // A name may have a network as its domain, as in `db.shop_default`.
         let mut domains = vec![String::new()];
         for container in self.members.observation.containers_of(key) {
             for network in &container.networks {
@@ -159,12 +169,14 @@ impl Outside<'_> {
     /// that no database of the circle shares.
     fn is_foreign_socket(&self, key: &ServiceKey, path: &Path) -> bool {
         let mounts_of = |key| self.members.observation.containers_of(key).flat_map(|it| &it.mounts);
+        // `path` may lie in a mount, or be the folder into which the socket itself is mounted.
         let mut mounts = mounts_of(key).filter(|it| {
             let (target, path) = (without_var(Path::new(&it.destination)), without_var(path));
             !it.source.is_empty() && (path.starts_with(&target) || target.parent() == Some(&path))
         });
         mounts.any(|mount| {
             let source = real(Path::new(&mount.source));
+            // An owner is a compose service that mounts the data writable.
             let owners = self.circle.members.iter().filter(|it| self.ties.is_owner(it));
             let servers = owners.filter(|it| is_database(&it.service));
             self.circle.places.iter().all(|place| !source.starts_with(place))

@@ -66,6 +66,8 @@ pub fn contexts_with_copies(
     if sections.is_empty() {
         return found;
     }
+    // Pair each build context with the snapshot folder of each path that is listed or has a
+    // snapshot. Only the pairs in which the folder lies inside the context are kept.
     let copied = record.listed().map(|copy| Data::Path(copy.place.clone()));
     for data in find(service, stacks, git).unwrap_or_default().into_keys().chain(copied) {
         for context in sections
@@ -81,7 +83,9 @@ pub fn contexts_with_copies(
     found
 }
 
-/// Returns true if an entry of `snapshot` was written for several stacks, so that this one may lack it.
+/// Returns true if an entry of `snapshot` was written for several stacks, so that this one may lack
+/// it. That holds for a list in `defaults` or in an entry with `discover`, unless the stack lists
+/// the entry itself (`required`).
 fn is_shared(service: &Service, entry: &String) -> bool {
     (service.snapshot.is_inherited || service.discovered.is_some())
         && !service.snapshot.required.contains(entry)
@@ -126,9 +130,9 @@ pub(crate) fn unmounted_entries(
     config: &Config,
     service: &Service,
 ) -> Result<Vec<Problem>, Problem> {
-    let own: Vec<&String> =
+    let own_entries: Vec<&String> =
         service.snapshot.data.iter().filter(|entry| !is_shared(service, entry)).collect();
-    if own.is_empty() {
+    if own_entries.is_empty() {
         return Ok(Vec::new());
     }
     let resolved = in_working_tree(clients, config, service)?;
@@ -138,9 +142,10 @@ pub(crate) fn unmounted_entries(
         Searched { model: Model::new(model), folder: folder.clone(), texts: Box::new(texts) }
     });
     let stacks = Vec::from_iter(stacks);
-    Ok(own.iter().filter_map(|entry| resolve(entry, &stacks).err()).collect())
+    Ok(own_entries.iter().filter_map(|entry| resolve(entry, &stacks).err()).collect())
 }
 
+/// Finds the mounts that an entry names. If there are none, the error suggests a similar entry.
 fn resolve(entry: &str, stacks: &[Searched<'_>]) -> Result<Vec<(Data, ServiceKey)>, Problem> {
     let mut found: Vec<_> = stacks.iter().flat_map(|stack| stack.by_name(entry)).collect();
     if found.is_empty() && entry.starts_with(['.', '~', '$']) {
@@ -171,6 +176,7 @@ struct Searched<'a> {
 }
 
 impl Searched<'_> {
+    /// Finds the mounts for the key or name of a volume, or for a path from the project directory.
     fn by_name(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
         let volume = self.model.real_name("volumes", entry);
         self.mounts(|_, data| match data {

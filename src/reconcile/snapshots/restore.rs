@@ -23,7 +23,10 @@ use crate::sys::disk::folders;
 pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Result<(), Problem> {
     let copies: Vec<DataCopy> = record.data.at(CopyStage::Restoring).cloned().collect();
     let places: Vec<&Path> = copies.iter().map(|copy| copy.place.as_path()).collect();
+    // If renew runs in a container, it must be able to write beside each folder.
     places.iter().copied().try_for_each(require_exchange)?;
+    // Fails if a folder that is not exchanged yet (`is_back`) can no longer be exchanged
+    // (`choice`), or if a running container can write the data and is not about to be `removed`.
     let check = |removed: &dyn Fn(&_) -> bool| {
         if let Some(lost) = copies.iter().find(|copy| !copy.is_back() && copy.choice().is_none()) {
             let why = format!("{} or {} is gone", lost.path.display(), lost.place.display());
@@ -40,10 +43,12 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
             None => Ok(()),
         }
     };
+    // Check before the removal, so that a restore that cannot work removes no container. The second
+    // check excuses no writer.
     check(&|key| record.data.removed.contains(key))?;
     vacate::remove(clients, record)?;
     check(&|_| false)?;
-    let until = clients.clock.now();
+    let replaced_at = clients.clock.now();
     for copy in &copies {
         exchange_once(copy).map_err(|cause| {
             failed(
@@ -52,8 +57,9 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
             )
         })?;
     }
+    // Each folder that was restored from holds the replaced data after the exchange.
     for copy in record.data.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Restoring) {
-        copy.stage = CopyStage::SetAside(until);
+        copy.stage = CopyStage::SetAside(replaced_at);
         copy.bytes = folders::size(&copy.path).unwrap_or(copy.bytes);
     }
     Ok(())

@@ -23,7 +23,8 @@ use crate::sys::net::ports::{InnerPorts, Protocol, peers};
 
 /// The time between two polls of a run that waits.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The longest time without a poll in which no entry can have come and gone. The kernel keeps one for 60 s.
+/// The longest time without a poll in which no entry can have come and gone. The kernel keeps one
+/// for 60 s.
 const GAP_MAX: Duration = Duration::from_secs(50);
 /// The first port that the kernel hands out to clients (ip(7), `ip_local_port_range`).
 const EPHEMERAL_PORTS: u16 = 32768;
@@ -53,6 +54,7 @@ struct Table {
     addresses: BTreeSet<IpAddr>,
     /// The monotonic time at which it was last read.
     read_at: Duration,
+    /// True if a peer may be missing from `addresses`.
     has_gap: bool,
 }
 
@@ -99,9 +101,11 @@ impl Traffic {
         Ok(())
     }
 
+    /// Adds the present peers of a container to its table, and notes if some may have been missed.
     fn read_table(&mut self, clients: &Clients<'_>, seen: &Inspected) {
         let Some(addresses) = peers::addresses(seen.id.as_str(), seen.pid) else { return };
         let now = clients.clock.monotonic();
+        // If the container is older than `GAP_MAX` at the first reading, entries may have expired.
         let table = self.tables.entry(seen.id.clone()).or_insert_with(|| {
             let age = seen.started_at.and_then(|at| (clients.clock.now() - at).to_std().ok());
             let has_gap = age.is_none_or(|age| age > GAP_MAX);
@@ -117,8 +121,8 @@ impl Traffic {
         table.read_at = now;
     }
 
-    /// The contact, up to the last poll, between a `watched` container and an `other` one that has these
-    /// `addresses` in their common networks.
+    /// The contact, up to the last poll, between a `watched` container and an `other` one that has
+    /// these `addresses` in their common networks.
     pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
         if !self.has_run_without_restart(other) {
             return Contact::Unknown;
@@ -126,6 +130,7 @@ impl Traffic {
         if self.peers(&watched.id).any(|peer| addresses.contains(&peer)) {
             return Contact::Seen;
         }
+        // Only a complete table shows that the two have never talked, and ARP covers only IPv4.
         let is_whole = !self.is_late && self.has_all_peers(watched);
         let has_only_ipv4 = !addresses.is_empty() && addresses.iter().all(IpAddr::is_ipv4);
         if is_whole && has_only_ipv4 { Contact::Never } else { Contact::Unknown }

@@ -29,8 +29,8 @@ const PROBES_KEPT: usize = 5;
 /// The time that the engine takes to run a health check, beyond that of the check itself.
 const PROBE_OVERHEAD: Duration = Duration::from_millis(300);
 
-/// The containers that an unfinished change has made for another version than the release. They may
-/// have changed data.
+/// The containers that an unfinished change (an *attempt*) has made for another version than the
+/// release, the last version that was verified. They may have changed data.
 ///
 /// A container that is created but not started counts once the old one is gone: its hook may have
 /// run, and the engine finishes a start although the run that asked for it was killed.
@@ -41,11 +41,14 @@ pub fn new_containers<'o>(
     observation.containers.iter().filter(|container| {
         let key = container.key();
         record.attempt(&key).is_some_and(|attempt| {
+            // An attempt that only recreates the released version brings nothing new.
             let is_release = record.service(&key).is_some_and(|past| {
                 past.image_id == container.image_id.0
                     && past.definition_sha256 == attempt.goal.definition_sha256
             });
             let is_replaced = !observation.containers_of(&key).any(|it| is_of_release(record, it));
+            // `before` has the containers from the start of the attempt. They are old, unless an
+            // earlier try was interrupted (`cut_off`) and has left one that is not of the release.
             (container.state != State::Created || is_replaced)
                 && (!attempt.before.contains(&container.id.0)
                     || attempt.cut_off > 0 && !is_of_release(record, container))
@@ -87,6 +90,7 @@ fn is_one_shot(stacks: &Stacks, container: &Container) -> bool {
         || container.state == State::Exited && model.lifetime(name, definition) == Lifetime::OneShot
 }
 
+/// Sums up the starts and health checks of a container; `None` if it has never started.
 fn life(seen: &Inspected, now: DateTime<Utc>) -> Option<Life> {
     let started = seen.started_at?;
     let ended = seen.finished_at.filter(|_| !seen.has_process()).unwrap_or(now);
@@ -100,13 +104,16 @@ fn checks(seen: &Inspected, last_run: Duration) -> Checks {
     let Some(check) = &seen.healthcheck else { return Checks::Unknown };
     let longest =
         seen.probes.iter().filter_map(|probe| (probe.end - probe.start).to_std().ok()).max();
-    let once = check.interval + longest.unwrap_or_default() + PROBE_OVERHEAD;
-    let failing = check.start_period + once.saturating_mul(seen.failed_probes.saturating_add(1));
+    // `failing_span` is the longest run that the start period and the present series of failures
+    // can fill. A longer run may have had a passed check that the engine has forgotten.
+    let per_probe = check.interval + longest.unwrap_or_default() + PROBE_OVERHEAD;
+    let failing_span =
+        check.start_period + per_probe.saturating_mul(seen.failed_probes.saturating_add(1));
     if seen.has_passed_probe {
         Checks::Passed
     } else if seen.probes.len() < PROBES_KEPT {
         Checks::AlwaysFailed
-    } else if seen.failed_probes == 0 || (check.start_period..=failing).contains(&last_run) {
+    } else if seen.failed_probes == 0 || (check.start_period..=failing_span).contains(&last_run) {
         // In the start period failures count only after a pass.
         Checks::FailedSinceStart
     } else {

@@ -84,6 +84,7 @@ impl Users {
         let mut found = Vec::new();
         for container in containers {
             let mounts = reaching(engine, &container, places)?;
+            // A mount of a folder above the data does not count here.
             let is_above = |mount: &&ContainerMount| {
                 places
                     .iter()
@@ -110,6 +111,7 @@ fn reaching<'c>(
 ) -> Result<Vec<&'c ContainerMount>, Problem> {
     let mut found = Vec::new();
     for mount in container.mounts.iter().filter(|mount| Path::new(&mount.source).is_absolute()) {
+        // A named volume may be bound to a folder of the host, which is then the real source.
         let bound = if mount.name.is_empty() { None } else { engine.bound_path(&mount.name)? };
         let source = real(bound.as_deref().unwrap_or(Path::new(&mount.source)));
         let reaches = |place: &&Path| {

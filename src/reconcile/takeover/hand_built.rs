@@ -6,6 +6,10 @@
 //! the commit that was checked out, so that merely adopting a stack builds nothing. If renew has
 //! built and marked the image itself, the mark counts instead, since the working tree may have
 //! moved on.
+//!
+//! The *mark* is an extra tag with the *lineage* of the image, a hash of its sources and of the
+//! base images that renew builds for it. `Builder::Operator` means that building the image is left
+//! to a person, and `Builder::Renew` that renew builds it.
 
 use std::collections::BTreeSet;
 
@@ -36,6 +40,7 @@ pub fn note(
     stacks: &Stacks,
     record: &mut Record,
 ) -> Result<(), Problem> {
+    // The target does not resolve, so its recipes are unknown.
     if stacks.fallen_back.is_some() {
         return Ok(());
     }
@@ -44,6 +49,8 @@ pub fn note(
         let Ok(parsed) = Reference::parse(reference) else { continue };
         let Some(image) = cx.clients.observed_image(&parsed)? else { continue };
         let (id, now) = (image.id.0.clone(), cx.clients.clock.now());
+        // An unrecorded image with a mark was built by renew. It has the recipe of the target if
+        // the lineage is the same, and otherwise gets an empty recipe.
         if record.images.build_of(reference, &id).is_none()
             && let Some(lineage) = marked_lineage(cx.clients, reference, &id)?
         {
@@ -61,6 +68,8 @@ pub fn note(
             }
             continue;
         }
+        // Otherwise a build that is new to the record gets the recipe of the commit that it counts
+        // as built from.
         if !is_news(cx, source, record, (reference, &image))? {
             continue;
         }
@@ -85,22 +94,25 @@ fn is_news(
     (reference, image): (&str, &Image),
 ) -> Result<bool, Problem> {
     let id = image.id.as_str();
-    let ran = record.image_pairs().filter(|(name, _)| *name == reference);
-    let ran: Vec<&str> = ran.map(|(_, id)| id).collect();
+    let released_ids = record.image_pairs().filter(|(name, _)| *name == reference);
+    let released_ids: Vec<&str> = released_ids.map(|(_, id)| id).collect();
     Ok(match (record.images.build_of(reference, id), source.builder) {
-        // A build from the cache gives the same image, and only sets its name again.
+        // The image is recorded with other sources than git has. A build from the cache gives the
+        // same image and only sets its name again, so a later time of tagging shows a new build.
         (Some(known), Builder::Operator) if known.parts != source.recipe.parts => {
             cx.clients.engine()?.tagged_at(id)? > Some(known.at)
         }
         (Some(_), _) => false,
         (None, Builder::Operator) => true,
-        // An image that never ran for this service may be of any age, and so may one that a
-        // rollback has brought back.
-        (None, Builder::Renew) if ran.contains(&id) => !record.images.built.contains_key(reference),
-        // A second instance of the stack, in another project, may build other code under the same
-        // name.
+        // The release has this image. If another build of this name is recorded, a rollback may
+        // have brought it back, and it may be of any age.
+        (None, Builder::Renew) if released_ids.contains(&id) => {
+            !record.images.built.contains_key(reference)
+        }
+        // If the release has no image of this name, the image may be of any age. And a second
+        // instance of the stack, in another project, may build other code under the same name.
         (None, Builder::Renew) => {
-            !ran.is_empty()
+            !released_ids.is_empty()
                 && image
                     .labels
                     .get("com.docker.compose.project")
@@ -118,6 +130,9 @@ fn origin(
 ) -> Result<Commit, Problem> {
     let position = cx.worktree.position();
     let past = record.services().map(|(_, past)| past).find(|past| past.image_id == image.id.0);
+    // If no build of this name is recorded, an image of the release may be older. It goes by the
+    // commit of the record. If it was adopted only in this run (`first_seen`) and was built before
+    // renew first ran, it goes by the commit that was checked out then.
     let older = match past.filter(|_| !record.images.built.contains_key(reference)) {
         Some(past) if past.first_seen.is_none() => Some(record.commit.clone()),
         Some(_) if image.created < commits::first_run(&cx.state) => commits::first_head(&cx.state),
@@ -137,6 +152,8 @@ fn recipe_at(
 ) -> Result<Option<Recipe>, Problem> {
     let read = source.recipe.paths.values().chain(source.stack.resolved.tracked.keys());
     let paths: BTreeSet<String> = read.cloned().collect();
+    // Compose is not asked if the sources are those of the target, or if commits must be signed and
+    // this one would be refused.
     if commit.tree == cx.target.tree
         || !cx.git.differ_in((&commit.id, &cx.target.id), &paths)?
         || !cx.trusts_tree() && may_deploy(cx.config, cx.git, commit, None).is_err()

@@ -22,8 +22,8 @@ use crate::sys::disk::fs::Stamp;
 use crate::sys::disk::path::is_yaml;
 use crate::text::yaml::Yaml;
 
-/// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under way
-/// removes the others.
+/// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under
+/// way removes the others.
 ///
 /// # Errors
 /// Fails if the engine or git does not answer.
@@ -33,9 +33,11 @@ pub fn staying(
     (stack, desired): (&Stack, &Desired),
     found: Vec<Unrecorded>,
 ) -> Result<Vec<Unrecorded>, Problem> {
+    // A rollback by hand is under way while the record has both its order and its hold.
     if record.hold.is_none() || record.order.is_none() || found.is_empty() {
         return Ok(found);
     }
+    // `record` has the earlier release already. `later` is the record from before the rollback.
     let later = record.before_order(OrderStage::Open);
     let joined = joined_by_others(cx, &later)?;
     let in_git = declared_in_git(cx, stack)?;
@@ -43,6 +45,7 @@ pub fn staying(
     let step = StepBack { cx, earlier: record, later, desired, project, joined, in_git };
     let (mut leaving, mut staying): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| step.is_addition(it));
+    // An addition that is only a new name is in neither list, so that nothing can make it stay.
     leaving.retain(|it| !step.is_new_name(it));
     // One addition that stays may depend on another, so the search repeats until none is added.
     while let Some((index, why)) = leaving
@@ -87,6 +90,7 @@ fn declared_in_git(cx: &Context<'_>, stack: &Stack) -> Result<Option<BTreeSet<St
     Ok(Some(names))
 }
 
+/// Returns true if a record has a compose service in its release, or in an unfinished change.
 fn has_or_tries(record: &Record, key: &ServiceKey) -> bool {
     record.service(key).is_some() || record.attempt(key).is_some()
 }
@@ -109,6 +113,7 @@ impl StepBack<'_> {
         ServiceKey::new(self.project, &found.name)
     }
 
+    /// Returns true if the later release has brought `found`, and renew does not merely observe it.
     fn is_addition(&self, found: &Unrecorded) -> bool {
         let key = self.key(found);
         let is_managed =
@@ -119,14 +124,14 @@ impl StepBack<'_> {
     /// Returns true if `found` writes the data of a compose service that only the earlier release
     /// has. It is then that compose service under a new name, and must go in any case.
     fn is_new_name(&self, found: &Unrecorded) -> bool {
-        let written = Vec::from_iter(found.containers.iter().flat_map(written_by));
+        let written_data = Vec::from_iter(found.containers.iter().flat_map(written_by));
         let returning =
             self.earlier.services().filter(|(key, _)| self.later.service(key).is_none());
         returning
             .flat_map(|(_, past)| {
                 reaches(Model::new(&past.definition), &past.definition["service"])
             })
-            .any(|data| written.contains(&data))
+            .any(|data| written_data.contains(&data))
     }
 
     /// Says what the removal of `found` would harm, given the compose services that are `staying`.
@@ -134,6 +139,8 @@ impl StepBack<'_> {
         let added = self.later.service(&self.key(found));
         let mut needs =
             staying.iter().filter_map(|it| self.later.pending.dependencies_of(&self.key(it)));
+        // The last two reasons do not apply to a one-shot that has `completed`. `unlike` marks a
+        // container that was adopted with a definition which git does not have.
         if self.may_have_moved_here() {
             Some("it may have run before it came to this service")
         } else if needs.any(|names| names.contains(&found.name)) {

@@ -17,8 +17,8 @@ use crate::stacks::model::storage::opened;
 use crate::stacks::model::variables::plain;
 use crate::stacks::model::{likeness, values};
 
-/// Returns true if `origin` declares the compose service, and neither the containers' settings nor their
-/// list of compose files contradicts it.
+/// Returns true if `origin` declares the compose service, and neither the containers' settings nor
+/// their list of compose files contradicts it.
 pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
     let Some(declared) = origin.stack.model().service(&unrecorded.name) else { return false };
     // Paths differ in a tree that has moved, and a lone file may have been renamed since.
@@ -28,12 +28,15 @@ pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
     !has_override && shown_difference(origin, &definition, unrecorded).is_empty()
 }
 
-/// The keys in which containers differ from a definition of an `origin`, as far as the engine shows that.
+/// The keys in which containers differ from a definition of an `origin`, as far as the engine shows
+/// that.
 pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unrecorded) -> String {
-    let mut plainly = visible_difference(&definition["service"], &unrecorded.first);
-    plainly.extend(origin.other_files(unrecorded));
-    let Some(shown) = unrecorded.shown.as_ref().filter(|_| plainly.is_empty()) else {
-        return Vec::from_iter(plainly).join(", ");
+    // Compare the variables, ports, configs and secrets first. The full settings (`shown`) are
+    // compared only if these agree, and if they were read at all.
+    let mut visible = visible_difference(&definition["service"], &unrecorded.first);
+    visible.extend(origin.other_files(unrecorded));
+    let Some(shown) = unrecorded.shown.as_ref().filter(|_| visible.is_empty()) else {
+        return Vec::from_iter(visible).join(", ");
     };
     // Compose by hand mounts the encrypted files instead of their plain text, which does not count
     // as a difference.
@@ -46,7 +49,8 @@ pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unreco
     Vec::from_iter(keys).join(", ")
 }
 
-/// Describes the origin of containers from their labels, as a phrase that follows "made".
+/// Describes the origin of containers from their labels, as a phrase that follows "made", such as
+/// "from compose.yml and extra.yml (differs in ports)". `keys` names the differences.
 pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &Path) -> String {
     let Origin { stack, declared, .. } = target;
     let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
@@ -87,6 +91,8 @@ pub fn as_decrypted(declared: &Value, container: &Inspected) -> Option<Value> {
     values::encrypted(declared).first()?;
     let mut definition = declared.clone();
     let environment = definition.pointer_mut("/service/environment")?.as_object_mut()?;
+    // Each encrypted variable, and each in which sops keeps its metadata, gets the container's
+    // value. It is dropped if the container lacks it.
     environment.retain(|name, value| {
         if !is_metadata(name) && value.as_str().and_then(|it| ciphertexts(it).next()).is_none() {
             return true;

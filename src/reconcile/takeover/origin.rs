@@ -110,6 +110,7 @@ pub struct Origin {
     pub stack: Stack,
     /// The planner's view of the stack.
     pub declared: DesiredStack,
+    /// The hash of each compose service, for each variant of the stack that was hashed.
     hashes: Vec<Hashes>,
     /// By compose service, the configs and secrets whose content in a container differs from this
     /// version.
@@ -130,6 +131,8 @@ impl Origin {
         commit: &str,
         all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
+        // Adapt the stack to the containers: give it the containers that they join, their decrypted
+        // (`opened`) files and their image references.
         let mut model = stack.resolved.model.clone();
         for unrecorded in all_unrecorded {
             join(&mut model, &unrecorded.name, &unrecorded.joins);
@@ -149,6 +152,7 @@ impl Origin {
         for model in by_hand.iter().chain([&model]) {
             hashes.extend(hashes_of(cx, &stack, variables::for_compose(model).0)?);
         }
+        // Compare the content of the configs and secrets in each container too.
         let mut other_files: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for Unrecorded { name, containers, .. } in all_unrecorded {
             let Some(service) = stack.model().service(name) else { continue };
@@ -183,10 +187,10 @@ impl Origin {
 
     /// Returns true if all containers of the compose service were created from this stack.
     pub fn matches(&self, unrecorded: &Unrecorded) -> bool {
-        let meant: Vec<&String> =
+        let expected: Vec<&String> =
             self.hashes.iter().filter_map(|all| all.get(&unrecorded.name)).collect();
         let mut labels = unrecorded.containers.iter().map(|c| c.config_hash.as_ref());
-        labels.all(|label| label.is_some_and(|label| meant.contains(&label)))
+        labels.all(|label| label.is_some_and(|label| expected.contains(&label)))
             && self.other_files(unrecorded).is_empty()
     }
 
@@ -204,6 +208,7 @@ pub fn definition_from_labels(
     stack: &Stack,
     unrecorded: &Unrecorded,
 ) -> Option<Value> {
+    // Where commits must be signed, compose must not read these unsigned files.
     let container = unrecorded.containers.first().filter(|_| cx.trusts_tree())?;
     let (files, env_files) = (container.compose_files(), container.env_files());
     if files.is_empty() || !files.iter().chain(&env_files).all(|path| path.is_file()) {

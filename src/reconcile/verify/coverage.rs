@@ -108,6 +108,7 @@ fn gap_of(
     routes: &Routes,
 ) -> Result<Option<Gap>, Problem> {
     let unless_checked = |gap| Ok(container.health.is_none().then_some(gap));
+    // These are the ports that its compose file names. Only they can be required of a new version.
     let routed = routes.ports(&container.exposed_ports);
     if !service.verify.ports {
         return unless_checked(Gap::PortsOff);

@@ -54,6 +54,7 @@ impl Idleness {
                 log::debug!("the container {} is at work", id.short());
                 idle_since = last.at;
             }
+            // The soak reads this set, to learn which containers were found idle.
             if last.at >= idle_since + WINDOW {
                 clients.found_idle.borrow_mut().insert(id.clone());
             }
@@ -110,20 +111,23 @@ pub(super) fn working_for(
     let engine = clients.engine()?;
     let running = || all.iter().filter(|it| it.state == State::Running);
     let owner = |address: IpAddr| running().find(|it| it.addresses().any(|own| own == address));
-    let mut polls = Vec::new();
+    // Follow the open and the recently closed connections from container to container.
+    let mut lookups = Vec::new();
     let mut group = closure([neighbour.id.clone()], |id| {
-        let poll = engine.inspect(id).map(|seen| called(id.as_str(), seen?.pid));
-        let addresses = poll.iter().flatten().flat_map(|calls| &calls.open | &calls.closed);
+        let lookup = engine.inspect(id).map(|seen| called(id.as_str(), seen?.pid));
+        let addresses = lookup.iter().flatten().flat_map(|calls| &calls.open | &calls.closed);
         let peers = addresses.filter_map(owner).filter(|it| !it.belongs_to(failing));
         let peers = Vec::from_iter(peers.map(|it| it.id.clone()));
-        polls.push(poll);
+        lookups.push(lookup);
         peers
     });
-    for poll in polls {
-        if poll?.is_none_or(|calls| calls.open.into_iter().any(|to| owner(to).is_none())) {
+    // Give up if the work may be done where renew cannot measure it.
+    for lookup in lookups {
+        if lookup?.is_none_or(|calls| calls.open.into_iter().any(|to| owner(to).is_none())) {
             return Ok(None);
         }
     }
+    // Add the containers of its stack that write data, since any of them may be its database.
     let in_stack = running().filter(|it| !it.project.is_empty() && it.project == neighbour.project);
     let databases = in_stack.filter(|it| !it.belongs_to(failing) && !written_by(it).is_empty());
     group.extend(databases.map(|it| it.id.clone()));

@@ -23,7 +23,7 @@ pub(super) struct Inquiry {
     next: Duration,
     /// True if a neighbour was down or not ready at the last poll.
     is_open: bool,
-    /// The time of the last poll that followed one with such a neighbour. Up to then a neighbour
+    /// The time of the latest poll whose predecessor found such a neighbour. Up to then a neighbour
     /// may have been unready.
     closed_at: Option<DateTime<Utc>>,
 }

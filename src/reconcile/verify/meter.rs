@@ -106,8 +106,10 @@ impl Meter {
             let lasting = before.keys().filter(|pid| after.contains_key(*pid));
             sum(lasting.map(|pid| tree[pid].own))
         });
-        // "Lasting" processes are those that both readings have. The container's own processes are
-        // judged first. The engine's figures are the fallback, and include the health checks.
+        // "Lasting" processes are those that both readings have. Work by the others is
+        // `ShortLived`. The container's own processes are judged first. The engine's figures are
+        // the fallback; they include the health checks, so the time of the `probes` is allowed for.
+        // Work that only the engine shows counts as lasting.
         let of_all = all_after.less(all_before);
         let of_lasting = lasting_after.less(lasting_before);
         if is_at_work(of_lasting, window, Duration::ZERO) {
@@ -132,8 +134,8 @@ fn sum(usages: impl Iterator<Item = Usage>) -> WorkCounters {
 }
 
 impl Reading {
-    /// Reads those of these containers that run. An old engine answers only once a second, so all are asked
-    /// at once.
+    /// Reads the counters of each of these containers that runs. An old engine answers only once a
+    /// second, so all are asked at once.
     ///
     /// # Errors
     /// Fails if the engine does not answer.

@@ -59,9 +59,9 @@ pub struct Setting {
     pub key: ServiceKey,
     /// Its relation to each other compose service. One that is not listed is [`Relation::Other`].
     pub relations: BTreeMap<ServiceKey, Relation>,
-    /// The neighbours that count as possibly still starting, even if a version of this compose
-    /// service has come up beside them. Probation lists here what changed with it and is needed by
-    /// it, since an application may exit late because its database was slow.
+    /// The neighbours that may still be starting, even if a version of this compose service has
+    /// come up beside them. Probation lists here what the compose service needs and what was
+    /// changed with it: `web` may exit late because its new `db` was slow.
     pub unproven: BTreeSet<ServiceKey>,
     /// The times of its change.
     pub times: ChangeTimes,
@@ -208,6 +208,7 @@ impl Poll<'_> {
         let log = exits(clients, &seen, None)?;
         let Some(mut state) = state_of(clients, &seen, &log, signalled)? else { return Ok(None) };
         let mut relation = setting.relation(&container.key());
+        // `Other` and `ChangedToo` both mean that no `depends_on` connects the two.
         let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
             && !self.caller.calls(container, &seen);
         // Two kinds of neighbour always look as if they had just started, and would excuse every
@@ -221,11 +222,12 @@ impl Poll<'_> {
                 state = NeighbourState::Looping;
             }
             NeighbourState::Running { since, begun, sick_since } => {
-                // Treating the neighbour as just started keeps `proves` below from taking it as
-                // ready.
+                // `proves` below takes a neighbour as ready if it had `begun` before the old
+                // version came up. Treating it as just started prevents that.
                 if setting.unproven.contains(&container.key()) {
                     *begun = self.now;
                 }
+                // A stranger from another stack is a mere bystander, unless its health check fails.
                 if is_stranger && container.project != setting.key.project && sick_since.is_none() {
                     relation = Relation::Bystander;
                 }
@@ -312,6 +314,8 @@ pub fn around(all: &[Container], container: &Inspected, key: &ServiceKey) -> Vec
 /// every neighbour would take seconds, while the site is down.
 fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -> bool {
     let ChangeTimes { changed, timeout, .. } = setting.times;
+    // It excuses nothing if the old version came up beside it, or if it had been up for longer than
+    // the timeout when the change began.
     let started_by = listed - least_uptime(&neighbour.status);
     let is_proven =
         setting.times.proves(started_by) && !setting.unproven.contains(&neighbour.key());

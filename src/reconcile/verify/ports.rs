@@ -32,8 +32,8 @@ pub struct OwedPorts {
 /// The checked version, compared with the last good release.
 #[derive(Debug, Clone, Default)]
 pub enum Version {
-    /// The last good release itself. One open port of its own is enough, since a setting in its
-    /// data may have turned another off, and its dependents must not stay down for that.
+    /// The last good release itself. It need not open all its ports: one is enough. A setting in
+    /// its data may have turned another off, and its dependents must not stay down for that.
     #[default]
     Same,
     /// An earlier release, which listened only on these ports.
@@ -69,9 +69,13 @@ impl OwedPorts {
         let owed = self.of(container);
         let serves = !owed.is_disjoint(&open);
         let mut missing = &owed - &open;
+        // `before.own` has the ports that were certainly the container's own. The others were seen
+        // in a shared network namespace, and may have been a sibling's.
         match &self.version {
             Version::Same => missing.retain(|port| !serves && before.own.contains(port)),
             Version::Earlier(had) => missing.retain(|port| had.contains(port)),
+            // A port that the image has dropped is excused only if the container is healthy and
+            // listens on another port that it owes.
             Version::New { retired } if serves && container.is_healthy() => {
                 missing.retain(|port| !retired.contains(port));
             }
@@ -83,6 +87,7 @@ impl OwedPorts {
         Ok(missing.first().map(|(number, _)| *number))
     }
 
+    /// The ports that a container owes.
     fn of(&self, container: &Inspected) -> InnerPorts {
         let before = self.before.as_ref().map(Listened::all).unwrap_or_default();
         &before & &self.routes.ports(&container.exposed_ports)

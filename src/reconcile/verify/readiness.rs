@@ -47,6 +47,7 @@ pub(super) fn ports(
     };
     // In a shared network it may serve on the loopback address, which renew does not note.
     let is_alone = seen.network_mode != "host" && provider_of(seen).is_none();
+    // `None` means that no port is to be expected, and `Unknown` that one may still open.
     Ok(match known {
         Some(known) if !known.ports.is_subset(&open) => Ports::Lacking,
         _ if listens => Ports::Open,
@@ -90,6 +91,7 @@ impl ReadinessHistory {
             (Proof::Port | Proof::Health(_), None) => proof.at_once(now),
             (Proof::Idleness, None) => match group()?.and_then(|it| self.idleness.shown_by(it)) {
                 Some(at) => Readiness::Probable(at),
+                // It is still being measured. A time in the far future says "not yet".
                 None => return Ok(Readiness::Probable(DateTime::<Utc>::MAX_UTC)),
             },
         };

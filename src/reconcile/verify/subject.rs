@@ -47,7 +47,8 @@ pub struct Subject {
     pub ran_before: BTreeSet<ContainerId>,
     /// The ports on which they must listen.
     pub ports: OwedPorts,
-    /// The time before which a health check proves nothing, since an old container may have answered it.
+    /// The time before which a health check proves nothing, since an old container may have
+    /// answered it.
     pub alone_since: Option<DateTime<Utc>>,
 }
 
@@ -105,6 +106,7 @@ impl InitialState {
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
         let (baseline, mut habits) = (&observation.record.pending.baseline, BTreeMap::new());
         let mut endpoints = BTreeMap::new();
+        // Inspect one container of each compose service, and read its past exits.
         for key in &changing {
             let find = |state| observation.containers_of(key).find(move |c| c.state == state);
             let Some(container) = find(State::Running).or(find(State::Restarting)) else {
@@ -116,11 +118,15 @@ impl InitialState {
             let known = baseline.exits.get(&seen.id.0);
             let mut log = exits(clients, &seen, known.cloned())?;
             log.assume(baseline.habit(key));
+            // If the old version works, note how often it restarts (its *habit*). A container that
+            // is too young to show a habit keeps the recorded one.
             if !seen.is_unhealthy() && !is_loop(&log, &seen, soak, at) {
                 let inherited = baseline.habit(key).filter(|habit| habit.may_last(at - created));
                 let habit = Habit::of(&log, created..at).or(inherited.copied());
                 habits.extend(habit.map(|habit| (key.clone(), habit)));
             }
+            // It is steady if it has never restarted, has been up for a while since, or if its last
+            // exit was planned (`rests`).
             let has_settled = seen.restart_count == 0 || at - started > DELAY_RESET;
             if seen.state == State::Running && has_settled || log.rests(soak) {
                 steady.insert(key.clone());
@@ -130,6 +136,8 @@ impl InitialState {
                 }
             }
         }
+        // An earlier run has changed these and not verified them. Their old containers are gone, so
+        // the times come from that run's note in the record.
         let mut earlier = BTreeMap::new();
         for key in observation.unproven.difference(&changing) {
             let Some(attempt) = observation.record.attempt(key) else { continue };

@@ -109,6 +109,7 @@ impl Track {
         let is_old = was_well || subject.ran_before.contains(&seen.id);
         let forgiven =
             if is_old && seen.state != State::Restarting { seen.restart_count } else { 0 };
+        // If an earlier sync started the container, its age is deducted from its timeout.
         let begun = if seen.restart_count == 0 { seen.started_at } else { seen.created };
         let begun = begun.filter(|_| subject.origin == Watched::EarlierRun);
         let age = begun.and_then(|begun| (clients.clock.now() - begun).to_std().ok());
@@ -139,6 +140,7 @@ impl Track {
     pub fn start_of_judged_run(&self, seen: &Inspected) -> DateTime<Utc> {
         let started = match seen.restart_count.saturating_sub(self.restarts) {
             0 => seen.started_at,
+            // It has crashed once and is not up again, so the engine still shows that run's start.
             1 if !seen.has_process() => seen.started_at,
             // The first poll knows no earlier start, so the creation stands in for it.
             _ if self.started_at == seen.started_at => seen.created,
@@ -163,6 +165,7 @@ impl Track {
             self.crashed_after =
                 seen.finished_at.map(|ended| ended - self.start_of_judged_run(seen));
         }
+        // A new run has begun, in which the container has to prove itself again.
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
             self.gone_since = None;
@@ -180,6 +183,7 @@ impl Track {
             other => other,
         };
         if sign == Sign::Well {
+            // It is well. Note whether it has closed a socket since it was first well.
             self.was_well = true;
             let sockets = subject.ports.sockets(seen);
             let first = self.sockets.get_or_insert_with(|| sockets.clone());
@@ -202,13 +206,13 @@ impl Track {
             subject.timeout.saturating_sub(self.head_start)
         };
         self.time_left = Some(limit.saturating_sub(waited));
-        let is_up = waited >= limit && !self.may_crash_again(sign, seen, clients.clock.now());
+        let is_time_up = waited >= limit && !self.may_crash_again(sign, seen, clients.clock.now());
         // Each start resets the health check, so a container that keeps exiting by design may stay
         // "starting" and never turn unhealthy. If the old version was well, that counts as a
         // failing check once the time is up.
         let evades_check =
             self.planned_exit.is_some() && subject.setting.times.well_since.is_some();
-        Ok(match (sign, is_up) {
+        Ok(match (sign, is_time_up) {
             (Sign::Starting, true) if evades_check => (Sign::NotYetHealthy, Time::Up),
             (_, true) => (sign, Time::Up),
             (_, false) => (sign, Time::Left),
@@ -258,6 +262,7 @@ impl Track {
             return Ok(());
         }
         let known = ExitLog::since(self.start_of_judged_run(seen), self.restarts);
+        // `rests` is true if the last exit was planned.
         let is_planned = exits(clients, seen, Some(known))?.rests(subject.soak);
         let was_good = self.was_well || self.planned_exit == Some(PlannedExit::AfterGoodRun);
         let exit = if was_good { PlannedExit::AfterGoodRun } else { PlannedExit::BeforeAnyGood };
@@ -334,6 +339,8 @@ impl Track {
             },
             (State::Restarting, _) if self.planned_exit.is_some() => Sign::Unsettled,
             (State::Restarting, _) => Sign::BackingOff,
+            // If an old container has run beside it, that one may have answered the health check.
+            // Only a check that began after `alone_since` counts then.
             (_, Some(HealthStatus::Healthy)) => match subject.alone_since {
                 Some(since) if has_passed_since(seen, since) => Sign::Well,
                 Some(_) if seen.failed_probes > 0 => Sign::NotYetHealthy,
@@ -343,6 +350,7 @@ impl Track {
             (_, Some(HealthStatus::Starting | HealthStatus::Unknown(_))) => Sign::Starting,
             (_, Some(HealthStatus::Unhealthy)) if self.was_well => Sign::TurnedUnhealthy,
             (_, Some(HealthStatus::Unhealthy)) => Sign::NotYetHealthy,
+            // Others wait for this one-shot to complete, so running is not enough.
             (_, None) if subject.must_end => Sign::Starting,
             (_, None) if clients.clock.monotonic() < self.steady_from => Sign::Unsettled,
             (_, None) => Sign::Well,
@@ -350,10 +358,11 @@ impl Track {
     }
 }
 
-/// Returns true if the process of a running container is gone. A busy engine can take seconds to notice.
+/// Returns true if the process of a running container is gone. A busy engine can take seconds to
+/// notice.
 fn has_ended_unnoticed(clients: &Clients<'_>, seen: &Inspected) -> bool {
-    // A missing process means something only once renew has found a container's process under the
-    // id that the engine gives, and so is known to see such processes.
+    // renew may be unable to see the processes of containers at all. So a missing process counts
+    // only after renew has once found a container's process under the pid that the engine gives.
     if !clients.sees_processes.get() {
         clients.sees_processes.set(processes::is_of_container(seen.pid, seen.id.as_str()));
     }

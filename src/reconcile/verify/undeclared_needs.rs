@@ -64,7 +64,8 @@ impl<'a> Caller<'a> {
             || may_be_database() && hosts.are_in(self.settings())
     }
 
-    /// Returns true if both mount a folder in which the `other` has or had a socket, or that is meant for one.
+    /// Returns true if both mount a folder in which the `other` has or had a socket. A writable
+    /// folder below `/run` counts too, since it is meant for one.
     fn reaches_socket(&self, other: &Container, seen: &Inspected) -> bool {
         let own = Vec::from_iter(self.failing.mounts.iter().filter_map(mounted));
         let shared = seen.mounts.iter().filter(|mount| {

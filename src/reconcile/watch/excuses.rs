@@ -31,6 +31,7 @@ pub(super) struct Surroundings<'a> {
     all: Vec<(ServiceKey, Inspected)>,
     /// The exits that runs have found to be stops on purpose.
     stops: BTreeMap<String, DateTime<Utc>>,
+    /// The changes that runs are making at this moment, by service.
     changes: Vec<(String, RunningChange)>,
     /// The compose services whose failure was announced, by service.
     failed: Vec<(String, BTreeSet<String>)>,
@@ -82,20 +83,25 @@ impl<'a> Surroundings<'a> {
         record: &Record,
     ) -> Result<Option<DateTime<Utc>>, Problem> {
         let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
+        // Find all that the container needs, directly or not. Its own compose service is included.
         let own = self.all.iter().position(|(_, seen)| seen.id == container.id);
         let needed = closure(own, |from| {
             Vec::from_iter((0..self.all.len()).filter(|to| self.needs(*from, *to, record)))
         });
         let needed = BTreeSet::from_iter(needed.into_iter().map(|index| &self.all[index].0));
-        let is_deployed = self.changes.iter().any(|(name, change)| {
+        // Three excuses hold outright: a run is changing its service or something that it needs,
+        // the failure of something needed was announced, or the engine has only just started.
+        let is_being_deployed = self.changes.iter().any(|(name, change)| {
             change.changing.iter().any(|key| name == service || needed.contains(key))
         });
-        let is_told = self.failed.iter().any(|(name, parts)| {
+        let is_announced = self.failed.iter().any(|(name, parts)| {
             name == service && needed.iter().any(|key| parts.contains(&key.service))
         });
-        if is_deployed || is_told || !is_up_since(engine, now - SETTLING, now)? {
+        if is_being_deployed || is_announced || !is_up_since(engine, now - SETTLING, now)? {
             return Ok(None);
         }
+        // Another container that is paused or stopped on purpose is an excuse too. If there is
+        // none, find the time at which the last excuse ended.
         let mut until = engine.started_at()?.map_or(DateTime::UNIX_EPOCH, |at| at + SETTLING);
         let thawed = thaw_times(engine, now - SETTLING, now)?;
         for (key, seen) in &self.all {
@@ -119,7 +125,8 @@ impl<'a> Surroundings<'a> {
         Ok(Some(until))
     }
 
-    /// Returns true if one container depends on another, uses its network namespace, or calls it by name.
+    /// Returns true if one container depends on another, uses its network namespace, or calls it by
+    /// name. `from` and `to` are indexes into `all`.
     fn needs(&self, from: usize, to: usize, record: &Record) -> bool {
         let ((key, one), (other_key, other)) = (&self.all[from], &self.all[to]);
         let is_neighbour = key.project == other_key.project;

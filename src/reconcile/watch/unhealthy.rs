@@ -38,7 +38,8 @@ struct Poll<'a> {
     next: Option<DateTime<Utc>>,
 }
 
-/// Reviews these `services`. Returns the time until the next poll, which is at most `every`, if one is needed.
+/// Polls these `services`, and publishes the state of their health checks. Returns the time until
+/// the next poll, which is at most `every`, if one is needed.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -58,6 +59,8 @@ pub(super) fn review(
             && let Ok(record) = StateDir::at(&config.state_dir).record(name)
         {
             let checks = poll.at_service(service, &record)?;
+            // Poll again while a container is unhealthy or an announced problem is open, unless the
+            // configuration says that the owner does not want to hear of it.
             if !matches!(checks, Checks::Acknowledged)
                 && (poll.announced(name).is_some()
                     || matches!(checks, Checks::Failed(_) | Checks::Failing))
@@ -71,20 +74,27 @@ pub(super) fn review(
 }
 
 impl Poll<'_> {
+    /// Judges the health checks of one service. `Failed` calls for a notice. `Failing` means that a
+    /// container is unhealthy, but that is known already or no reason for a notice yet.
     fn at_service(&mut self, service: &Service, record: &Record) -> Result<Checks, Problem> {
         let (name, now) = (service.name.as_str(), self.clients.clock.now());
         if self.config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {
             return Ok(Checks::Acknowledged);
         }
         let mut failing = self.failing(record)?;
-        let told = self.announced(name).map(|it| it.compose_services.clone()).unwrap_or_default();
+        let announced_names =
+            self.announced(name).map(|it| it.compose_services.clone()).unwrap_or_default();
         if failing.is_empty() {
-            return Ok(self.recovery(record, &told));
+            return Ok(self.recovery(record, &announced_names));
         }
         let is_paused = pause::active(&StateDir::at(&self.config.state_dir), name, now)?.is_some();
-        if is_paused || failing.iter().all(|(listed, _)| told.contains(&listed.compose_service)) {
+        if is_paused
+            || failing.iter().all(|(listed, _)| announced_names.contains(&listed.compose_service))
+        {
             return Ok(Checks::Failing);
         }
+        // A notice needs `PATIENCE` to have passed twice over: since the container turned
+        // unhealthy, and since its last excuse ended. The cheaper test comes first.
         failing.retain(|(_, seen)| self.is_overdue(seen.unhealthy_since()));
         if failing.is_empty() {
             return Ok(Checks::Failing);
@@ -102,6 +112,7 @@ impl Poll<'_> {
         })
     }
 
+    /// The open problem about the health checks of a service, if one was announced.
     fn announced(&self, service: &str) -> Option<&OpenProblem> {
         self.open.iter().find(|it| it.concern == Concern::of_health(service))
     }

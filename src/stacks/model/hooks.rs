@@ -63,8 +63,9 @@ pub fn pre_start_mut(service: &mut Value) -> impl Iterator<Item = &mut Map<Strin
 /// these `hooks` as its `pre_start`.
 ///
 /// `image` is the image of its container, which a hook runs by default. `containers` names a
-/// container for each other compose service. Wherever a namespace or volumes are shared, that
-/// container replaces the reference to the compose service, which the model lacks.
+/// container for each other compose service. The model lacks those compose services, so
+/// `network_mode: service:vpn` becomes `container:NAME`, and likewise for other shared namespaces
+/// and volumes.
 pub fn model_of_one(
     name: &str,
     definition: &Value,

@@ -94,7 +94,8 @@ const RULES: &[(&str, Rule)] = {
     ]
 };
 
-/// The other keys of a definition. `docs/rules/drift.md` names them too, with the options that no rule reads.
+/// The other keys of a definition. `docs/rules/drift.md` names them too, with the options that no
+/// rule reads.
 #[rustfmt::skip] // A table.
 const NOT_COMPARED: &[&str] = &[
     // Only compose acts on them.
@@ -105,7 +106,8 @@ const NOT_COMPARED: &[&str] = &[
     "external_links", "links", "models", "use_api_socket", "volumes_from",
 ];
 
-/// Returns false for a compose service to which `up` adds mounts or variables that no definition shows.
+/// Returns false for a compose service to which `up` adds mounts or variables that no definition
+/// shows.
 pub fn is_comparable(service: &Value) -> bool {
     service["use_api_socket"].is_null() && service["models"].is_null()
 }
@@ -113,6 +115,7 @@ pub fn is_comparable(service: &Value) -> bool {
 /// Lists the keys in which a container differs from a `definition`. A key that is in neither
 /// `RULES` nor `NOT_COMPARED` counts as a difference.
 pub fn differences(definition: &Value, shown: &Shown) -> BTreeSet<String> {
+    // Compose doubles each `$` in a definition, and the engine does not.
     let definition: Value =
         serde_json::from_str(&plain(&definition.to_string())).unwrap_or_default();
     // If the image is gone, all that git does not declare may have come from it.

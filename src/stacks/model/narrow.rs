@@ -23,6 +23,7 @@ impl Model<'_> {
             if let Some(all) = model.get_mut(section).and_then(Value::as_object_mut) {
                 all.retain(|key, _| used.contains(key));
             }
+            // The other services stay in the model, so they must not refer to what was removed.
             let others = model["services"].as_object_mut().into_iter().flatten();
             for (_, other) in others.filter(|(name, _)| !names.contains(&name.as_str())) {
                 leave_out(other, section, &used);

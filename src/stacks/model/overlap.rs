@@ -23,7 +23,9 @@ use crate::problem::{Cause, Problem};
 /// The keys that can give a container a namespace of the host.
 const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
 
-/// The reason why the old containers of a change stop before the new ones start.
+/// The reason why the old containers of a change stop before the new ones start. `Display` below
+/// puts each into words. This module finds the reasons that lie in the compose file, the image or
+/// the labels. The caller adds those that depend on the change, such as `Handover`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StopsFirst {
     Port(String),
@@ -91,7 +93,8 @@ pub(crate) fn obstacle(
         .or_else(|| check_by_name(name, declared, image))
 }
 
-/// Finds a label of Traefik that the new containers will not have as the `old` ones do.
+/// Finds a label of Traefik that differs between the new containers and the `old` ones. Traefik
+/// drops a route that two containers define differently.
 pub(crate) fn changed_route(
     declared: &Value,
     image: Option<&Image>,
@@ -119,6 +122,8 @@ fn namespace(model: Model<'_>, name: &str, declared: &Value) -> Option<StopsFirs
     if let Some(key) = NAMESPACES.into_iter().find(|key| declared[key] == "host") {
         return Some(StopsFirst::HostNamespace(key));
     }
+    // A tie is what a compose service shares with another container, its parent. It counts if
+    // `name` is at either end, unless it is only the `restart: true` of `depends_on`.
     let is_shared = model.services().any(|(other, service)| {
         let mut joins =
             sharing::ties(service).into_iter().filter(|it| it.shared != Shared::Restarts);
@@ -143,6 +148,8 @@ fn has_device(declared: &Value) -> bool {
         || entries(&declared["volumes"]).any(|it| it["source"].as_str().is_some_and(is_device))
 }
 
+/// Finds an anonymous volume, declared or from the image's `VOLUME`. The new container would get an
+/// empty one.
 fn anonymous_volume(
     model: Model<'_>,
     declared: &Value,
@@ -185,6 +192,7 @@ fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<
     if let Some(check) = image.and_then(|it| it.healthcheck.as_ref()).filter(|_| words.is_empty()) {
         words.extend(check.command.iter().map(String::as_str));
     }
+    // The first word is `CMD` or `CMD-SHELL`. Variables are filled in, since one may hold the host.
     let mut command = plain(&words.get(1..)?.join(" "));
     // In reverse, so that `$HOST_URL` is replaced before `$HOST`.
     for (variable, value) in declared["environment"].as_object().into_iter().flatten().rev() {

@@ -25,7 +25,9 @@ use tables::{
     SECTIONS,
 };
 
-/// The requests collected so far.
+/// The requests collected so far. A request is either for a `Whole` privilege that has no name,
+/// such as the host's network, or for one named `Thing`, such as a path or a device. `Thing::Key`
+/// stands for a compose key that is not known to be harmless.
 #[derive(Default)]
 struct Asks(BTreeSet<Ask>);
 
@@ -33,6 +35,7 @@ struct Asks(BTreeSet<Ask>);
 /// are as written; networks, volumes and containers have their engine names.
 pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
     let mut asks = Asks::default();
+    // An unknown top-level key counts as a request of every compose service.
     for (key, _) in members(model.0) {
         if !SECTIONS.contains(&key) {
             asks.add(Thing::Key, key);
@@ -136,8 +139,9 @@ impl Asks {
         texts(value).iter().for_each(|text| self.add(thing, text));
     }
 
-    /// Checks a key that can join a namespace of the host or of another container. Joining a
-    /// service of the same stack needs no permission.
+    /// Checks a key that can join a namespace of the host or of another container. The mode `host`
+    /// requests `of_host`. The modes in `own` need no permission, and neither does joining a
+    /// compose service of the same stack.
     fn namespace(&mut self, key: &str, value: &Value, of_host: Whole, own: &[&str]) {
         let mode = text(value);
         match mode.split_once(':') {

@@ -18,6 +18,7 @@ pub fn of_compose_2(definition: &Value) -> [Value; 2] {
             options.insert(CREATE_HOST_PATH.to_owned(), json!(true));
         }
     }
+    // Earlier versions print the `mode` of a config or secret as a number, not as octal text.
     let mut earlier = later.clone();
     for section in ["configs", "secrets"] {
         let uses = earlier["service"].get_mut(section).and_then(Value::as_array_mut);

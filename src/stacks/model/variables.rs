@@ -104,7 +104,9 @@ pub fn content(entry: &Value) -> Option<String> {
     entry.get(VALUE).unwrap_or(&entry["content"]).as_str().map(plain)
 }
 
-/// Copies the values that a recorded definition lacks from `other`. Returns true if it added any.
+/// Fills in the values of variables that a recorded definition lacks, as one of an earlier renew
+/// does. An entry keeps the `content` that compose printed for it, and otherwise gets the value
+/// from `other`, if that names the same variable. Returns true if any value was added.
 pub fn complete(definition: &mut Value, other: &Value) -> bool {
     let mut found = false;
     for section in SECTIONS {
@@ -125,17 +127,17 @@ pub fn complete(definition: &mut Value, other: &Value) -> bool {
 /// Returns the two forms in which an earlier renew may have recorded a definition: without values,
 /// and with the `content` of configs that some versions of compose print.
 pub fn as_before(definition: &Value) -> [Value; 2] {
-    let mut silent = definition.clone();
-    for entry in definitions_mut(&mut silent) {
+    let mut without_values = definition.clone();
+    for entry in definitions_mut(&mut without_values) {
         entry.remove(VALUE);
     }
-    let mut printed = silent.clone();
+    let mut printed = without_values.clone();
     for (name, entry) in definition["configs"].as_object().into_iter().flatten() {
         if let Some(value) = entry.get(VALUE) {
             printed["configs"][name]["content"] = value.clone();
         }
     }
-    [silent, printed]
+    [without_values, printed]
 }
 
 /// Returns a model that compose can read, and the variables to pass with it.
@@ -144,6 +146,7 @@ pub fn as_before(definition: &Value) -> [Value; 2] {
 /// values for one name. Dependencies on services of inactive profiles are removed.
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
+    // Compose is to mount the plain text of each file that renew has decrypted.
     super::storage::opened::substitute(&mut model);
     let mut variables = BTreeMap::new();
     for entry in definitions_mut(&mut model) {

@@ -13,13 +13,16 @@ use crate::problem::Problem;
 /// Writes everything at and below `paths` into the new folder `root`.
 ///
 /// # Errors
-/// Fails if a submodule, a large file or a filter is not available, or the folder cannot be written.
+/// Fails if a submodule, a large file or a filter is not available, or the folder cannot be
+/// written.
 pub fn write(
     resolver: &Resolver<'_>,
     paths: &BTreeSet<String>,
     root: &Path,
 ) -> Result<(), Problem> {
     let (git, export) = (resolver.git, resolver.export()?);
+    // The empty path means the whole commit. The paths are checked as mounted ones are, which also
+    // fetches their Git LFS files.
     let checked =
         if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
     let remote = resolver.repository.map(|repository| repository.remote);

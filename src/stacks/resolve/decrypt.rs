@@ -20,8 +20,8 @@ use crate::secrets;
 use crate::sys::disk::fs::text_or_empty;
 use crate::sys::sha256::sha256;
 
-/// SHA-256 of the settings that decide what is decrypted, and how. It is stored with a cached
-/// model, which other settings outdate. Empty if the service has no `decrypt_command`.
+/// SHA-256 of the settings that decide what is decrypted, and how. A cached model has this hash,
+/// and is outdated when it changes. Empty if the service has no `decrypt_command`.
 pub fn settings_hash(service: &Service) -> String {
     if service.decrypt_command.is_empty() {
         return String::new();
@@ -72,6 +72,7 @@ pub fn decrypt(
     Ok(plain)
 }
 
+/// Runs the command with the exported `file` as its last argument, and returns what it prints.
 fn run(
     service: &Service,
     file: &str,
@@ -83,6 +84,8 @@ fn run(
     let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
     let place = resolver.export()?.root().join(file);
     let mut result = run_on(&place);
+    // sops has failed on the format of the file. `sops_ending` tells the real format from the
+    // content, and is `None` for a file that sops has not encrypted.
     if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
         let text = text_or_empty(&place, BYTES_MAX);
         match sops_ending(&text) {

@@ -48,6 +48,7 @@ impl EncryptedMounts<'_> {
                 resolved.decrypted.insert(file.clone());
                 resolved.opened.insert(file, place);
             } else {
+                // `sealed` lists the files that each compose service gets as ciphertext.
                 let files = resolved.sealed.entry(name).or_default();
                 let list = if usage.delivery == Delivery::Secret {
                     &mut files.secrets
@@ -82,6 +83,8 @@ impl EncryptedMounts<'_> {
     fn find(&self, resolved: &Resolved) -> Result<Vec<(String, String, FileUse)>, Problem> {
         let (git, export, model) =
             (self.resolver.git, self.resolver.export()?, Model::new(&resolved.model));
+        // First find the regular files of the commit that are used, and write them into the export.
+        // Their content then tells which are encrypted.
         let mut found = Vec::new();
         for (name, _) in model.services() {
             for usage in opened::uses(model, name) {
@@ -112,6 +115,8 @@ impl EncryptedMounts<'_> {
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
             return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
         };
+        // The export lacks so large a file, so its end is read from git. sops puts its checksum,
+        // the MAC, there.
         let is_encrypted = has_mac(&ending::read(self.resolver.git, large)?);
         if is_encrypted && self.service.decrypt_files {
             return Err(Problem::setup(
@@ -129,6 +134,8 @@ impl EncryptedMounts<'_> {
         decrypt(self.service, (file, Use::Mount), self.resolver, self.clients)
     }
 
+    /// The path for the plain text of a `file` in the state directory. Its name is a hash, which
+    /// changes with the content and with the mode in git.
     fn place(&self, project: &str, file: &str) -> Result<PathBuf, Problem> {
         let name = sha256(&format!(
             "{project} {file} {} {}",
@@ -148,6 +155,7 @@ impl EncryptedMounts<'_> {
     fn write(&self, file: &str, place: &Path, plain: &[u8]) -> io::Result<()> {
         let (top, state) = (self.resolver.git.top(), StateDir::at(&self.resolver.state_dir));
         let (mut mode, mut owner) = (self.mode_in_git(file), top.metadata()?);
+        // The mode in the working tree counts only if git agrees on whether the file is executable.
         if let Some(original) = top.join(file).symlink_metadata().ok().filter(|it| it.is_file()) {
             mode = if original.mode() & 0o100 == mode & 0o100 {
                 original.mode() & 0o777
@@ -161,6 +169,7 @@ impl EncryptedMounts<'_> {
         Files::OWN.create_private_dirs(&state.opened())?;
         Files::OWN.set_mode(&state.opened(), 0o700)?;
         let _ = Files::OWN.remove_dir(place);
+        // The file is prepared in a temporary folder, so that it appears at `place` complete.
         Files::OWN.create_private_dirs(&state.temp())?;
         let folder = TempDir::create_in(&state.temp())?;
         let new = folder.path().join("plain");

@@ -78,6 +78,7 @@ impl EnvPrinter<'_> {
                 "add \"scripts\" to `contained.allow`, or use env_file",
             ));
         }
+        // The command may read any file of the commit. It runs in `base`, the folder `repo.dir`.
         let (export, base) = (resolver.whole_export()?, resolver.git.base());
         let mut job = Job::new(self.locate(export, base)?, service.timeouts.script)
             .args(self.words.iter().skip(1))
@@ -158,6 +159,8 @@ impl EnvPrinter<'_> {
             ExecError::Io(_, cause) => self.failure(&format!("cannot be run: {cause}"), BY_HAND),
             ExecError::TooMuchOutput(_) => self.failure("printed more than 1 MiB", BY_HAND),
         })?;
+        // If renew runs in a container, the cause may be a file that is not mounted into it.
+        // `lacks_key` recognises a complaint about a missing key on standard error.
         if (!done.ok() || lacks_key(&done.complaint()))
             && let Some(unseen) = self.unseen_file()
         {

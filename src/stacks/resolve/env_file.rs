@@ -67,6 +67,7 @@ impl Env {
     /// is asked to stop. The message never quotes a value.
     pub fn read(path: Option<&Path>, clients: &Clients<'_>) -> Result<Env, Problem> {
         let Some(path) = path else { return Ok(Env::None) };
+        // If renew runs in a container, the file may exist on the host and only lack a mount.
         if !path.exists() {
             require_sight(path, Access::Read)?;
         }
@@ -191,28 +192,28 @@ fn read_when_stable(
     cancel: &Cancel,
 ) -> Result<Vec<u8>, Problem> {
     let begin = clock.monotonic();
+    // `last` is the content of the latest read, and `since` the time from which it has been the
+    // same.
     let (mut last, mut since) = (None, begin);
     loop {
         let found = sample();
-        let elapsed = clock.monotonic();
+        let now = clock.monotonic();
         match found {
             // The file existed a moment ago, so a writer is replacing it.
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound && last.is_some() => {
-                since = elapsed
-            }
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound && last.is_some() => since = now,
             Err(cause) => return Err(unreadable(path, &cause)),
             Ok(Sample { content, changed_ns }) => {
                 let is_old = changed_ns.is_some_and(|changed| !is_just_now(changed, clock));
                 let same = last.as_ref() == Some(&content);
-                if is_old || same && elapsed.saturating_sub(since) >= QUIET {
+                if is_old || same && now.saturating_sub(since) >= QUIET {
                     return Ok(content);
                 }
                 if !same {
-                    (last, since) = (Some(content), elapsed);
+                    (last, since) = (Some(content), now);
                 }
             }
         }
-        if elapsed.saturating_sub(begin) >= WAIT_MAX {
+        if now.saturating_sub(begin) >= WAIT_MAX {
             return Err(Problem::setup(
                 Cause::EnvFileChanging,
                 format!("the env file {} keeps changing", path.display()),

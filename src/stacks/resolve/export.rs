@@ -115,6 +115,7 @@ impl Export {
         parent: &Path,
         state_dir: &Path,
     ) -> Result<Export, Problem> {
+        // Nothing is deployed from a repository that other users could have written.
         if let Some(problem) = git.distrust() {
             return Err(problem.clone());
         }
@@ -123,6 +124,7 @@ impl Export {
         let space = TempDir::create_in(parent).map_err(fail)?;
         let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());
+        // A link of the commit that leaves the tree is exported as a link to a placeholder.
         let mut links = Links::new(git.top(), &root, space.path());
         Files::OWN.create_dirs(links.placeholders()).map_err(fail)?;
         let (read, tracked) =
@@ -273,9 +275,9 @@ impl Export {
     /// Returns the path on the host that compose reads when it opens `file`, or `None` if only the
     /// commit decides what is there.
     ///
-    /// The host supplies the files outside the export, and the untracked files that are linked in.
-    /// A path in `state_dir` counts too: the export leaves that folder out, but compose by hand
-    /// would read a file there.
+    /// The host supplies two kinds of files: those that lie outside the export, and the untracked
+    /// files to which the export has links. A path in `state_dir` counts too. The export leaves
+    /// that folder out, but compose by hand would read a file there.
     pub fn host_input(&self, file: &Path, state_dir: &Path) -> Option<PathBuf> {
         let Ok(inside) = file.strip_prefix(&self.root) else {
             return Some(self.surroundings.to_host_path(file));
@@ -290,7 +292,8 @@ impl Export {
         &self.links
     }
 
-    /// Starts to watch which files of the export, and which untracked files, are opened.
+    /// Starts to watch which files are opened: those in the export, and the untracked files of the
+    /// working tree to which it has links.
     ///
     /// # Errors
     /// A limit of inotify(7) is reached.

@@ -1,23 +1,43 @@
 //! Finds the files that compose reads for a stack.
 //!
-//! renew needs that list to put the files into the export (the private copy of the commit in which
-//! compose runs), and to know which changes outdate the cached model (compose's resolved output).
-//! Compose does not report these files, and no single way of finding them sees them all:
+//! Compose resolves a stack in the export, a private copy of the commit, and renew caches the
+//! result, the model. So renew has to know the stack's files twice: beforehand, to put them into
+//! the export, and afterwards, to tell which changes outdate the model.
 //!
-//! | Finder | Question | What it misses |
-//! |---|---|---|
-//! | inotify, in `Export::watch` | Which files did compose open? | Files that do not exist, and those outside the export and its untracked entries. If the watch fails, every YAML and env file counts. |
-//! | the line scanner, [`referenced_files`] | Which paths do the opened compose files name, existing or not? | YAML that is not written as plain keys and list items, and variables that neither `.env` nor the service's env file sets. It also takes some values that are no files. |
-//! | the [`file_scan`] | Which files will compose open, and which lie outside the commit? It is asked before compose resolves the stack. | Files behind a compose file that compose cannot parse by itself, or behind the variables of an include. It says so, and the stack then depends on the whole commit. |
-//! | the name guesser, `export::selection` | Which files of a large repository are worth exporting, if the scan cannot tell? | Names that no selected file spells out. `export::needed` adds those that the scan finds. |
-//! | [`mounted`] | Which paths of the commit do containers get? | Files that only compose reads: it looks at the resolved model. |
+//! Compose does not report these files, and no single way of finding them sees them all. Suppose
+//! that `shop/compose.yaml` includes `db.yaml`, names an optional `local.env` that does not exist,
+//! and mounts `nginx.conf`. These finders run in turn:
 //!
-//! The other modules use these answers:
+//! 1. Before compose resolves the stack, [`file_scan`] follows the compose files to everything that
+//!    compose will open, here `db.yaml` and `local.env`. It also tells which of these lie outside
+//!    the commit. The scan gets stuck if compose cannot parse a file by itself, or if a path
+//!    depends on the variables of an include. The stack then depends on the whole commit.
+//! 2. While compose runs, `Export::watch` learns from inotify which files it opens, here
+//!    `compose.yaml` and `db.yaml`. The watch covers only the export, and the untracked files of
+//!    the working tree that are linked into it. So it misses a file elsewhere on the host, and one
+//!    that does not exist. If the watch fails, every YAML and env file counts as opened.
+//! 3. Afterwards [`referenced_files`] searches the lines of the opened compose files for paths,
+//!    existing or not, such as `local.env`. It understands only plain keys and list items, and only
+//!    the variables that `.env` or the service's env file sets. It also takes some values that are
+//!    no files.
+//! 4. [`mounted`] reads from the model which paths of the commit the containers get, here
+//!    `nginx.conf`. The model does not show the files that only compose reads.
 //!
-//! - [`outside_paths`] runs the scan, completes the export, and lists the paths outside the
-//!   commit for `contained`.
-//! - [`detour`] points variables at the export, where they would lead compose to the working tree.
-//! - [`host_files`] joins the answers into the list of untracked files whose change outdates a cached model.
+//! If the scan gets stuck in a repository that is too large to export whole, `export::selection`
+//! guesses by their names which files to export. It misses a name that no selected file spells out,
+//! and `export::needed` adds those that the scan finds.
+//!
+//! Three modules act on the answers:
+//!
+//! - [`outside_paths`] runs the scan and puts the files into the export. For a service that is
+//!   restricted by `contained`, it also lists the paths outside the commit.
+//! - [`detour`] points a variable at the export if its value would lead compose to the working
+//!   tree, which still has the old files.
+//! - [`host_files`] joins the answers into the list of untracked files whose change outdates a
+//!   cached model.
+//!
+//! `included` is separate from all this. It follows `include` in the text of compose files without
+//! running compose, for callers that have no model.
 
 pub(crate) mod included;
 

@@ -25,6 +25,7 @@ pub(super) fn cached_or_run(
     clients: &Clients<'_>,
     ask: impl FnOnce() -> Result<Vec<u8>, Problem>,
 ) -> Result<Vec<u8>, Problem> {
+    // Only the daemon has this cache.
     let Some(cache) = clients
         .process_cache()
         .filter(|_| !service.env_check_every.is_zero() && service.may_run_scripts())
@@ -33,7 +34,8 @@ pub(super) fn cached_or_run(
     };
     let (name, commit, now) =
         (service.name.to_string(), resolver.revision.commit.id.clone(), clients.clock.monotonic());
-    let oldest = now
+    // A requested run, as after a webhook, accepts no output from before the request.
+    let oldest_valid = now
         .saturating_sub(service.env_check_every)
         .max(clients.round.requested_at().unwrap_or_default());
     let kept = locked(&cache.env_outputs).get(&name).cloned();
@@ -43,14 +45,16 @@ pub(super) fn cached_or_run(
     let resolved_with = state.cached(&name, 0).and_then(|model| model.env_sha256);
     let error = History::read_status(&state, &name).ok().and_then(|history| history.last?.error);
     let has_failed = error.is_some_and(|error| error.reason == Cause::EnvCommand.key());
-    let holds = |kept: &EnvOutput| {
+    // The cached model must be made with the kept output, or with the same output as at the last
+    // use. Any other hash means that another process has got other secrets.
+    let is_valid = |kept: &EnvOutput| {
         kept.command == service.env_command
             && !has_failed
-            && kept.asked >= oldest
+            && kept.asked >= oldest_valid
             && (resolved_with == kept.resolved_with || resolved_with == Some(sha256(&kept.text)))
             && (kept.commit == commit || !is_touched(service, resolver, &kept.commit))
     };
-    let output = match kept.filter(holds) {
+    let output = match kept.filter(is_valid) {
         Some(kept) => EnvOutput { commit, resolved_with, ..kept },
         None => {
             let (command, text) = (service.env_command.clone(), ask()?);
@@ -58,6 +62,7 @@ pub(super) fn cached_or_run(
             EnvOutput { command, commit, resolved_with, asked: now, text }
         }
     };
+    // Outputs of services that have left the configuration are dropped.
     let mut all = locked(&cache.env_outputs);
     all.retain(|name, _| resolver.all_services().iter().any(|it| it.name.as_str() == name));
     all.insert(name, output.clone());
@@ -76,9 +81,10 @@ pub fn discard(service: &str, resolver: &Resolver<'_>, clients: &Clients<'_>) ->
     was_kept
 }
 
-/// Returns true if the target may differ from an `earlier` commit in the folder of a stack, in what the
-/// stack uses, or in a file that the command names.
+/// Returns true if the commit to deploy may differ from an `earlier` one in the folder of a stack,
+/// in what the stack uses, or in a file that the command names.
 fn is_touched(service: &Service, resolver: &Resolver<'_>, earlier: &str) -> bool {
+    // Any piece of an argument may be a path, as in `sh -c "cat secrets.env"`.
     let words = service
         .env_command
         .iter()
@@ -93,12 +99,14 @@ fn is_touched(service: &Service, resolver: &Resolver<'_>, earlier: &str) -> bool
         .filter(|it| it.is_relative() && !it.starts_with(".."))
         .map(|it| it.display().to_string())
         .collect();
+    // Add the files that compose has read, and the paths that containers mount or builds use.
     let state = StateDir::at(&resolver.state_dir);
     for cached in
         (0..service.stacks.len()).filter_map(|index| state.cached(service.name.as_str(), index))
     {
         paths.extend(cached.tracked.into_keys().chain(cached.footprint.whole));
     }
+    // The empty path stands for the whole commit.
     paths.contains("")
         || resolver.git.differ_in((earlier, &resolver.revision.commit.id), &paths).unwrap_or(true)
 }

@@ -63,9 +63,12 @@ impl<'a> PlainFiles<'a> {
             return Ok(plain);
         }
         let export = resolver.export()?;
-        // The variables of `.env` may name the other files, and so may those of an included project.
+        // The variables of `.env` may name the other files, and so may those of an included
+        // project.
         plain.open(export, &spec.folder().join(".env"))?;
         spec.variable_files.iter().try_for_each(|file| plain.open(export, &file.path))?;
+        // Decrypt the files that the stack names. A decrypted value may be the path of another
+        // file, so repeat while something was decrypted and the stack names further YAML files.
         loop {
             let named = match plain.named_by(export, spec, env) {
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
@@ -79,6 +82,7 @@ impl<'a> PlainFiles<'a> {
                 break;
             }
         }
+        // A script that the command names is an input too: a change to it outdates the model.
         let words = service.decrypt_command.iter().filter(|_| !plain.is_empty());
         let paths = words.map(|word| normal(&resolver.git.base().join(word)));
         let relative = paths.filter(|path| path.is_relative());
@@ -107,6 +111,7 @@ impl<'a> PlainFiles<'a> {
     /// Compose needed a file that could not be decrypted, or `result` is an error.
     pub fn conclude(&self, result: Result<Resolved, Problem>) -> Result<Resolved, Problem> {
         let result = result.map_err(|problem| self.with_real_names(problem));
+        // A file that stayed encrypted matters if compose has read it, or if compose has failed.
         let mut failures = self.encrypted.iter().filter_map(|(file, failure)| match &result {
             Ok(resolved) => failure.as_ref().filter(|_| resolved.tracked.contains_key(file)),
             Err(problem) => failure.as_ref().filter(|_| problem.trouble != Trouble::Interrupted),
@@ -122,9 +127,11 @@ impl<'a> PlainFiles<'a> {
         let decrypted = self.encrypted.iter().filter(|(_, failure)| failure.is_none());
         resolved.decrypted = decrypted.map(|(file, _)| file.clone()).collect();
         self.mounts().enter(&mut resolved)?;
+        // Only a resolver that may change the repository, as that of a sync, stores plain texts.
         if self.resolver.repository.is_some() {
             self.mounts().store(&resolved)?;
         }
+        // A change to an encrypted file or to a script of the command has to outdate the model.
         if !resolved.decrypted.is_empty() {
             let inputs = &resolved.decrypted | &self.scripts;
             resolved.tracked.extend(self.resolver.export()?.object_ids(&inputs));
@@ -159,6 +166,7 @@ impl<'a> PlainFiles<'a> {
     /// Makes `path` lead to plain text, if it leads to an encrypted file or to an `.env` for which
     /// one stands.
     fn open(&mut self, export: &Export, path: &Path) -> Result<(), Problem> {
+        // The `.env` may be `path` itself, or the file at which `path` ends after links.
         let folder = path.parent().and_then(|folder| export.links().inside(folder).ok());
         let start = folder.zip(path.file_name()).map(|(folder, name)| folder.join(name));
         for dotenv in start.into_iter().chain(export.links().inside(path).ok()) {
@@ -195,6 +203,7 @@ impl<'a> PlainFiles<'a> {
         })
     }
 
+    /// Swaps a `file` for its plain text, once. A failure of the command is kept for `conclude`.
     fn decrypt(&mut self, export: &Export, file: &str) -> Result<(), Problem> {
         if self.encrypted.contains_key(file) {
             return Ok(());
@@ -235,6 +244,7 @@ fn file_at(export: &Export, path: &Path) -> Option<String> {
     matches!(entry.kind, EntryKind::File | EntryKind::Program).then(|| entry.path.to_owned())
 }
 
+/// Returns true if a file has the ciphertext and the metadata of sops.
 fn has_marks(file: &Path) -> bool {
     sops_format(&text_or_empty(file, BYTES_MAX)).is_some()
 }
@@ -246,6 +256,7 @@ type Writer<'w> = dyn Fn(&Path) -> io::Result<()> + 'w;
 struct Swap {
     place: PathBuf,
     original: PathBuf,
+    /// The temporary folder in which the original waits.
     _shelf: TempDir,
 }
 

@@ -67,7 +67,8 @@ pub fn in_commit(git: &Git<'_>, export: &Export, path: &Path) -> Option<(String,
     Some((end, id.to_owned()))
 }
 
-/// A recipe in the making.
+/// A recipe in the making. Each input of the build is a named "part" with a hash or an object id.
+/// `unfollowed` describes, for the user, the inputs whose changes renew cannot notice.
 struct Draft<'a> {
     git: &'a Git<'a>,
     export: &'a Export,
@@ -149,6 +150,7 @@ impl Draft<'_> {
         Ok(text_or_empty(&self.export.root().join(path), FILE_BYTES_MAX))
     }
 
+    /// Adds the base images of the Dockerfile `text`. One whose name cannot be told is unfollowed.
     fn add_bases(&mut self, section: Section<'_>, text: &str) {
         let dockerfile = Dockerfile::read(text, &section.arguments());
         for base in dockerfile.bases(section.target().as_deref()) {

@@ -31,6 +31,9 @@ pub fn is_current(
     now: DateTime<Utc>,
 ) -> bool {
     let footprint = &cached.footprint;
+    // `is_valid` checks the settings, the model's age and its untracked files. `env_names` is set
+    // if the stack's files are unknown, and notices an env file that appears on the host. The last
+    // condition checks the files of the commit.
     cached.is_valid(&resolver.key(spec, env), now)
         && footprint.env_names.as_ref().is_none_or(|names| *names == env_names(resolver.git, spec))
         && (footprint.tree == resolver.revision.commit.tree
@@ -50,6 +53,7 @@ pub fn unchanged(resolver: &Resolver<'_>, repository: Option<&Lock>) -> Arc<BTre
     }))
 }
 
+/// Compares the stored footprints of all stacks with the resolver's commit.
 fn compare_all(
     resolver: &Resolver<'_>,
     state: &StateDir,

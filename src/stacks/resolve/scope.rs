@@ -21,6 +21,7 @@ pub(super) fn in_export(
     let names: Vec<String> =
         spec.files.iter().map(|file| file.to_string_lossy().into_owned()).collect();
     export.check_inputs(git, names.iter())?;
+    // `inside` fails for a path that a link of the commit leads out of the working tree.
     for file in &spec.files {
         export.links().inside(file)?;
         if !export.root().join(file).is_file() {

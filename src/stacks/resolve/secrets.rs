@@ -34,6 +34,7 @@ pub fn of_env_file(text: &str) -> Secrets {
     for assignment in assignments(text) {
         secrets.add_variable(&assignment.key, &assignment.value);
     }
+    // The raw lines count too, since a malformed file may not parse as its author meant.
     for line in text.lines().map(str::trim) {
         // A comment is not secret, unless it is a commented-out assignment.
         let is_comment = line.starts_with('#');

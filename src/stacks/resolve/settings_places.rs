@@ -8,8 +8,8 @@ use crate::config::stack_settings::KEY;
 use crate::state::record::settings::SettingsPlaces;
 use crate::text::yaml::{Scalar, Yaml, lines};
 
-/// Searches files, given by name and text. `is_own` tells those of the stack from the ones that they
-/// include or extend.
+/// Searches files, given by name and text. `is_own` is true for the stack's own compose files, and
+/// false for those that they include or extend. Blocks without effect are listed as `dropped`.
 pub fn find(
     files: impl Iterator<Item = (String, String)>,
     is_own: impl Fn(&str) -> bool,
@@ -22,6 +22,8 @@ pub fn find(
             continue;
         }
         let (yaml, mut last_block) = (Yaml::read(&text), None);
+        // Each scalar comes with the `keys` that lead to it. `x-renew` may be one of those, or an
+        // item of `labels`. A block has many scalars, and is noted only at the first (`is_new`).
         for Scalar { keys, value, line } in yaml.scalars() {
             let label = Some(value).filter(|_| keys.last().is_some_and(|key| key == "labels"));
             let Some(depth) = keys.iter().chain(label).position(|key| is_meant(key)) else {
@@ -41,6 +43,7 @@ pub fn find(
     Some(places).filter(|places| *places != SettingsPlaces::default())
 }
 
+/// Returns true for `x-renew` in any case, also as the start of a label such as `x-renew.a=b`.
 fn is_meant(key: &str) -> bool {
     key.split(['.', '=']).next().is_some_and(|first| first.eq_ignore_ascii_case(KEY))
 }

@@ -52,6 +52,8 @@ impl UnsetSearch<'_> {
     ) -> Result<BTreeMap<String, Vec<UnsetVariable>>, Problem> {
         let mut uses = self.trace(labels.keys().map(String::as_str).collect())?;
         self.drop_blank_defaults(&mut uses);
+        // A variable is vital if its name suggests a secret, or if it is part of a mount path, a
+        // password or a secret.
         let mut found: BTreeMap<String, Vec<UnsetVariable>> = BTreeMap::new();
         for (service, variables) in uses {
             for (name, places) in variables {
@@ -71,11 +73,11 @@ impl UnsetSearch<'_> {
     /// compose is more likely to accept. The remaining variables count for every compose service.
     fn trace<'n>(&self, mut untraced: Vec<&'n str>) -> Result<Uses<'n>, Problem> {
         let mut uses = Uses::new();
-        for group in forms::guesses(&untraced, self.texts) {
-            match self.resolve_with(&group) {
-                Ok(other) => {
-                    untraced.retain(|name| group.iter().all(|(traced, _)| traced != name));
-                    self.compare(Model::new(&other), &group, &mut uses);
+        for stand_ins in forms::guesses(&untraced, self.texts) {
+            match self.resolve_with(&stand_ins) {
+                Ok(filled) => {
+                    untraced.retain(|name| stand_ins.iter().all(|(traced, _)| traced != name));
+                    self.compare(Model::new(&filled), &stand_ins, &mut uses);
                     break;
                 }
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
@@ -90,6 +92,7 @@ impl UnsetSearch<'_> {
         Ok(uses)
     }
 
+    /// Adds to `uses` the places at which `other`, the model with the stand-ins, has one of them.
     fn compare<'n>(&self, other: Model<'_>, stand_ins: &StandIns<'n>, uses: &mut Uses<'n>) {
         for (service, _) in self.model.services() {
             let [blank, filled] = [self.model, other].map(|it| values::of_service(it, service));
@@ -110,13 +113,15 @@ impl UnsetSearch<'_> {
         (self.resolve)(&Scope { env_files, ..self.scope.clone() })
     }
 
-    /// Drops the uses that are written `${NAME:-}`. A stand-in fills them like any other, so only
-    /// the model without interpolation tells them apart.
+    /// Drops the uses that are written `${NAME:-}`, where a blank is intended. A stand-in fills
+    /// them like any other, so only the model without interpolation tells them apart.
     fn drop_blank_defaults(&self, uses: &mut Uses<'_>) {
         let mut forms = uses
             .values()
             .flat_map(BTreeMap::keys)
             .flat_map(|name| [format!("{{{name}:-}}"), format!("{{{name}-}}")]);
+        // That model costs a run of compose. It is made only if several compose services use unset
+        // variables, and a file has this form.
         if uses.len() < 2
             || !forms.any(|form| self.texts.iter().any(|(_, text)| text.contains(&form)))
         {

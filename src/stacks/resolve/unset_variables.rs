@@ -18,6 +18,8 @@ pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<
     let mut labels: BTreeMap<&str, Option<String>> = named.into_map();
     let (compose_files, env_files): (Vec<_>, Vec<_>) =
         texts.iter().partition(|(_, text)| is_compose_file(text));
+    // A name that a compose file spells out is no secret. Any other gets the first line of an env
+    // file that uses it, and keeps its name only if there is none.
     for name in compose_files.iter().flat_map(|(_, text)| references(text)) {
         if let Some(label) = labels.get_mut(name) {
             *label = Some(name.to_owned());

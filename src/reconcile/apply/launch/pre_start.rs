@@ -39,8 +39,8 @@ use crate::wait::Resumable;
 const FAILED: &str = "-failed";
 
 impl Launcher<'_> {
-    /// Runs those hooks of a `container` that have no result yet, one after the other. Returns the end of
-    /// the launch, or `None` if the container is to be started now.
+    /// Runs those hooks of a `container` that have no result yet, one after the other. Returns the
+    /// end of the launch, or `None` if the container is to be started now.
     ///
     /// # Errors
     /// When a hook fails, the engine does not answer, or renew is asked to stop.
@@ -58,6 +58,7 @@ impl Launcher<'_> {
             if found.is_none() {
                 found = self.unrecorded_failure(&name, version)?;
             }
+            // This hook has not run yet. It is started, and a later call finds it by its name.
             let Some(hook) = found else {
                 log::info!(target: STEP_LOG, "{}: run pre_start[{index}] of {service} ({name})", self.service.name);
                 self.clients.show(Doing::new(Phase::Running, format!("pre_start of {service}")));
@@ -106,6 +107,7 @@ impl Launcher<'_> {
         name: &str,
         version: &Version<'_>,
     ) -> Result<Option<Inspected>, Problem> {
+        // An attempt is the record's entry for a change. It has not `ended` if its run was killed.
         let cut_off = self.observation.record.attempt(&version.key).filter(|it| !it.ended);
         let Some(began) = cut_off.and_then(|attempt| attempt.began) else { return Ok(None) };
         let failed = self.clients.engine()?.inspect(&ContainerId(format!("{name}{FAILED}")))?;
@@ -183,6 +185,7 @@ pub fn kept_hooks(engine: &Engine, project: &str) -> Result<Vec<ContainerId>, En
     let mut kept = Vec::new();
     for hook in engine.hooks(project)? {
         let name = hook.name.trim_end_matches(FAILED);
+        // The names that renew gives have a hash after the index.
         let is_own = name.rsplit_once("-pre_start-").is_some_and(|(_, end)| end.contains('-'));
         if is_own || hook.state == State::Running {
             kept.push(hook.id);
@@ -217,15 +220,17 @@ fn clear(engine: &Engine, project: &str, verdicts: &Verdicts) -> Result<(), Engi
     ended.retain(|it| {
         it.labels.contains_key(HOOK) && matches!(it.state, State::Exited | State::Created)
     });
-    let (reported, new): (Vec<Container>, Vec<Container>) =
+    let (reported, unreported): (Vec<Container>, Vec<Container>) =
         ended.into_iter().partition(|hook| hook.name.ends_with(FAILED));
-    for hook in reported.iter().chain(&new) {
+    for hook in reported.iter().chain(&unreported) {
         match verdicts.get(&hook.key()) {
+            // A later run may still need the result of the hook.
             None | Some(Verdict::Undecided(_)) => {}
             Some(_) if !has_begun(hook) => engine.remove(&hook.id)?,
-            // No hook has run since the one that failed.
+            // No hook has run since the one whose failure was reported, so that one stays.
             Some(Verdict::Bad(_))
-                if !new.iter().any(|it| it.key() == hook.key() && has_begun(it)) => {}
+                if !unreported.iter().any(|it| it.key() == hook.key() && has_begun(it)) => {}
+            // A new failure is marked as reported, which also frees the name for the next try.
             Some(Verdict::Bad(_))
                 if !hook.name.ends_with(FAILED)
                     && engine.inspect(&hook.id)?.is_some_and(|seen| seen.exit_code != 0) =>

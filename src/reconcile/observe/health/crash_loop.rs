@@ -22,8 +22,8 @@ use crate::state::containers::health_baseline::HealthBaseline;
 /// The default of `verify.soak`, for a container that may belong to any service or to none.
 pub const USUAL_SOAK: Duration = Duration::from_secs(10);
 
-/// The containers in a crash loop. Inspects only those that the list shows as just started, and notes
-/// their exits in the `baseline`.
+/// The containers in a crash loop. Inspects only those that the list shows as just started, and
+/// notes their exits in the `baseline`.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -38,11 +38,13 @@ pub fn looping<'c>(
         let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
         let known = baseline.exits.get(&seen.id.0);
         let mut log = exits(clients, &seen, known.cloned())?;
+        // Exits that nobody saw count as planned if the old version exited that often by design.
         log.assume(baseline.habit(&container.key()));
         if is_loop(&log, &seen, soak, now) {
             found.push(container);
         }
-        // A worker that keeps exiting by design is not worth a write in each run.
+        // `rests` means that the last exit was planned. A worker that keeps exiting by design is
+        // not worth a write of the record in each run.
         let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
         if seen.restart_count > 0 && !is_as_before {
             baseline.exits.insert(seen.id.0, log);
@@ -55,6 +57,7 @@ pub fn looping<'c>(
     Ok(found)
 }
 
+/// Returns true if the list shows a container as restarting, or as up for less than a minute.
 pub fn has_just_started(container: &Container) -> bool {
     match container.state {
         State::Restarting => true,
@@ -75,7 +78,7 @@ pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Ut
 
 /// Brings the `known` exit log of a container up to date. Without such a log, the exits that the
 /// engine has forgotten may be of any age, and are left out. Asks the engine only if the container
-/// has restarted since the log was made.
+/// has restarted since the log was made. Here a *run* lasts from one start to the next exit.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -90,30 +93,35 @@ pub fn exits(
         // A start by hand has reset the count.
         (log.restarts, log.before_soak) = (0, 0);
     }
-    let growth = seen.restart_count - log.restarts;
+    let new_restarts = seen.restart_count - log.restarts;
+    // A restart by hand does not raise the count. It shows as an exit after the end of the log.
     let has_news =
-        growth > 0 || is_known && seen.finished_at > Some(log.until) && seen.has_process();
+        new_restarts > 0 || is_known && seen.finished_at > Some(log.until) && seen.has_process();
     let times = seen.started_at.zip(seen.finished_at).filter(|_| has_news);
     let Some((started, ended)) = times else { return Ok(log) };
 
+    // Read the runs that the log lacks from the engine's events. Only those that ended by
+    // themselves are exits; the others were stopped on purpose.
     let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
     runs.retain(|run| run.ended > log.until && run.started.is_none_or(|at| at >= log.began));
-    let (stopped, own): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
-    let mut remembered = Vec::from_iter(own.iter().map(|run| SeenExit {
+    let (stopped, self_ended): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
+    let mut remembered = Vec::from_iter(self_ended.iter().map(|run| SeenExit {
         began: run.started,
         at: run.ended,
         ending: run.exit_code.map_or(Ending::Unseen, ending_by),
     }));
+    // While a container waits for its restart, the inspection still has its exit code.
     if seen.state == State::Restarting {
         let ending = ending_by(seen.exit_code);
         remembered.push(SeenExit { began: Some(started), at: ended, ending });
     }
     // The restart count decides how many exits are new. The events supply the details of the latest
     // ones, and the rest are entered as `lost`.
-    let older = remembered.len().saturating_sub(usize::try_from(growth).unwrap_or(usize::MAX));
-    // The count lacks the exits from before a stop by hand.
+    let older =
+        remembered.len().saturating_sub(usize::try_from(new_restarts).unwrap_or(usize::MAX));
+    // After a stop by hand all remembered exits are kept, since the count lacks those before it.
     let remembered = &remembered[if stopped.is_empty() { older } else { 0 }..];
-    let lost = growth.saturating_sub((remembered.len() + stopped.len()) as u64);
+    let lost = new_restarts.saturating_sub((remembered.len() + stopped.len()) as u64);
     log.extend(lost, remembered, ended);
     if !is_known {
         log.keep_last(remembered.len());

@@ -61,12 +61,15 @@ pub(super) fn examine(
     depth: Depth,
 ) -> Result<Option<Examination>, Problem> {
     let (key, listed) = (container.key(), as_listed(record, container));
+    // Inspect the container only if the list is not enough.
     let is_unsteady = listed == Health::Down || has_just_started(container);
     let mut seen = None;
     if is_unsteady || depth == Depth::Past && container.state == State::Running {
         let Some(inspected) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
         seen = Some(inspected);
     }
+    // Find the health and the kind of incident. A container that is up again after an exit has that
+    // exit as its incident, unless it is paused or unhealthy.
     let (health, what) = match &seen {
         Some(seen) if seen.state == State::Exited => of_exited(clients, record, &key, seen)?,
         Some(seen) if matches!(seen.state, State::Running | State::Restarting) => {
@@ -112,6 +115,7 @@ fn of_exited(
     key: &ServiceKey,
     seen: &Inspected,
 ) -> Result<(Health, Option<IncidentKind>), Problem> {
+    // renew itself has taken it down for a snapshot or a restore.
     if record.data.stopped.contains(key) {
         return Ok((Health::Down, Some(IncidentKind::StoppedForData)));
     }
@@ -119,6 +123,7 @@ fn of_exited(
     // service then counts as down, not as stopped or finished.
     let is_replaced = record.attempt(key).is_some_and(|it| it.before.contains(&seen.id.0));
     Ok(if was_stopped(clients, seen, &record.stopped)? {
+        // A label may name a tool, such as docker-volume-backup, that will start it again.
         let tool = StopTool::of(&seen.labels);
         let entry = tool.and_then(|tool| left_down(&key.service, seen, Some(tool)));
         let health = if is_replaced { Health::Down } else { Health::Stopped };
@@ -158,6 +163,8 @@ fn is_crashing(
 ) -> Result<bool, Problem> {
     let baseline = &record.pending.baseline;
     let mut log = exits(clients, seen, baseline.exits.get(&seen.id.0).cloned())?;
+    // Exits that nobody saw count as planned if the old version exited that often by design.
+    // `rests` means that the last exit was planned.
     log.assume(baseline.habit(key));
     let has_just_failed =
         seen.state == State::Restarting && seen.exit_code != 0 && !log.rests(USUAL_SOAK);

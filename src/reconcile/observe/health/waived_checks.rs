@@ -29,9 +29,11 @@ const HOPELESS_AFTER: TimeDelta = TimeDelta::days(1);
 /// The number of images that keep their waiver after the check has passed on another.
 const IMAGES_MAX: usize = 8;
 
-/// Returns the record's knowledge of health checks, updated by what the `containers` show. The
-/// container of a failed change that was left in place earns a waiver only once it `is_replaced` by
-/// a further change. So a version never passes by having its own check waived.
+/// Returns the record's knowledge of health checks, updated by what the `containers` show.
+///
+/// A version must never pass by having its own check waived. So if a failed change was left in
+/// place, its container earns a waiver only once a further change replaces it. `is_replaced` says
+/// for which compose services that is the case.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -47,12 +49,15 @@ pub fn review(
         let has_failed = checks.failing.iter().any(|check| check.key == key);
         let is_healthy = shows_health(&container.status);
         // An inspection costs a request, so it is made only if the list hints at something new.
+        // `passed` has the compose services whose check has ever passed. A container is "working"
+        // if it runs and is neither starting nor unhealthy.
         let has_news = match (checks.passed.contains(&key), is_healthy) {
             (true, true) => false,
             (true, false) => has_failed && !container.is_working(),
             (false, true) => has_failed,
             (false, false) => !container.is_working(),
         };
+        // `unchecked` lists the containers with a waived check. This one is judged afresh.
         checks.unchecked.remove(id);
         if has_news && let Some(mut seen) = clients.engine()?.inspect(&container.id)? {
             if has_passed(&seen) {
@@ -84,15 +89,19 @@ enum Role {
 }
 
 fn role_of(record: &Record, key: &ServiceKey, is_replaced: &impl Fn(&ServiceKey) -> bool) -> Role {
+    // An attempt is the record's note of a change that is not verified yet. `first_seen` is set
+    // only in the run that takes a compose service over.
     match (record.attempt(key), record.service(key)) {
         (None, Some(release)) if release.first_seen.is_none() => Role::Old,
         (None, _) => Role::TakenOver,
+        // The attempt only brings back the version of the release.
         (Some(attempt), Some(release)) if attempt.has_goal(release) => Role::Old,
         (Some(_), _) if is_replaced(key) => Role::Old,
         (Some(_), _) => Role::New,
     }
 }
 
+/// Notes a check that has never passed, and waives it if the time has come.
 fn note_failure(
     checks: &mut Checks,
     key: &ServiceKey,
@@ -100,6 +109,8 @@ fn note_failure(
     role: Role,
     now: DateTime<Utc>,
 ) {
+    // At the takeover, a check that has run at all may be waived at once. Otherwise it must have
+    // failed for `HOPELESS_AFTER`.
     let owed_until = match role {
         Role::TakenOver => (!seen.probes.is_empty()).then_some(now),
         Role::Old | Role::New => failing_since(seen).map(|since| since + HOPELESS_AFTER),
@@ -112,6 +123,7 @@ fn note_failure(
         {
             *debt = Debt::Waived { images: vec![image] };
         }
+        // Remember the images that have had the waiver, the latest first.
         Debt::Waived { images } if !images.contains(&image) => {
             images.insert(0, image);
             images.truncate(IMAGES_MAX);
@@ -124,6 +136,8 @@ fn has_passed(seen: &Inspected) -> bool {
     seen.is_healthy() || seen.has_passed_probe
 }
 
+/// Notes that the check of a compose service has passed, which ends what it owes. Waivers stay for
+/// a return to the older images, but not for this image with this check.
 fn note_pass(checks: &mut Checks, key: ServiceKey, seen: &Inspected) {
     checks.failing.retain_mut(|check| {
         let is_mended = is_of(check, seen);
@@ -200,8 +214,8 @@ fn name_in(command: &str) -> String {
     one_line(&words[..shown].join(" ")) + if shown < words.len() { " …" } else { "" }
 }
 
-/// Makes a container look like one without a health check, if its check is waived and has not just passed.
-/// Returns that check.
+/// Makes a container look like one without a health check, if its check is waived and has not just
+/// passed. Returns that check.
 pub fn hide_waived_check(
     checks: &Checks,
     key: &ServiceKey,
@@ -214,13 +228,15 @@ pub fn hide_waived_check(
     seen.healthcheck.take()
 }
 
-/// Returns true if a listed container runs, and the health in its status text is that of a waived check.
+/// Returns true if a listed container runs, and the health in its status text is that of a waived
+/// check.
 pub fn runs_unchecked(record: &Record, container: &Container) -> bool {
     let checks = &record.pending.baseline.checks;
     container.state == State::Running && checks.unchecked.contains(&container.id.0)
 }
 
-/// Names the waived check of a listed container that does not pass it, with the health that is shown for that.
+/// If a listed container does not pass its waived check, returns the name of that check and the
+/// health to show with it.
 pub(super) fn waiver_of(record: &Record, container: &Container) -> Option<(String, Health)> {
     if !runs_unchecked(record, container) || shows_health(&container.status) {
         return None;

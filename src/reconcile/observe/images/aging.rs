@@ -4,7 +4,14 @@
 //! With a minimum age of three days, `db` follows a moved `postgres:17` only once the tag has kept
 //! the same digest for that long, so a release that is withdrawn in time never runs here. Each
 //! observation notes in the record (the service's state file) since when renew has seen that
-//! digest. This file asks no registry itself.
+//! digest. This file asks no registry itself: `fact.meant` is the digest that the registry has
+//! named.
+//!
+//! `KeptUntil` says for how long a compose service keeps its image:
+//!
+//! - `Aged`: until the new image is old enough.
+//! - `Pulled`: until this run has pulled the new image, which is old enough.
+//! - `LaterRun`: for this run, which cannot ask the registry or cannot deploy the image.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +54,7 @@ impl<'a> Aging<'a> {
                 }
             }
         }
+        // The age also applies to the base images of renew's builds, unless renew builds those too.
         for (reference, source) in sources.own() {
             for (base, _) in sources.bases_of(reference).into_iter().filter(|it| it.1.is_none()) {
                 add(base.as_str(), source.key.clone());
@@ -82,8 +90,8 @@ impl<'a> Aging<'a> {
         record: &mut Record,
         images: &mut BTreeMap<String, ImageFact>,
     ) -> Result<(), Problem> {
-        let (before, now) = (std::mem::take(&mut record.images.tags), clients.clock.now());
-        let mut ready = Vec::new();
+        let (earlier_tags, now) = (std::mem::take(&mut record.images.tags), clients.clock.now());
+        let mut due_updates = Vec::new();
         for (&reference, users) in &self.0 {
             let Some(fact) = images.get_mut(reference) else { continue };
             let is_deleted = || {
@@ -91,10 +99,14 @@ impl<'a> Aging<'a> {
                     .lookup_failure(reference)
                     .is_some_and(|it| it.kind == LookupFailureKind::NotFound)
             };
+            // Note since when the tag has had its digest. Without an answer from the registry the
+            // earlier note stays, unless the registry says that the tag is gone.
             let mut seen = match &fact.meant {
-                Some(digest) => Some(SeenTag::after(before.get(reference), digest, now)),
-                None => before.get(reference).filter(|_| !is_deleted()).cloned(),
+                Some(digest) => Some(SeenTag::after(earlier_tags.get(reference), digest, now)),
+                None => earlier_tags.get(reference).filter(|_| !is_deleted()).cloned(),
             };
+            // Decide for each user of the tag. A run that ignores maintenance windows also takes
+            // images of any age.
             for user in users.iter().filter(|_| !clients.urgency.ignores_windows) {
                 let Some(present) =
                     user.present_image(clients, reference, fact, containers, record)?
@@ -108,12 +120,13 @@ impl<'a> Aging<'a> {
                     && user.declared.policy.recreate_on.image
                     && kept.as_ref().is_none_or(|it| it.until == KeptUntil::Pulled)
                 {
-                    ready.push((reference, &user.key, present));
+                    due_updates.push((reference, &user.key, present));
                 }
                 if let Some(kept) = kept {
                     fact.keep(user.key.clone(), kept);
                 }
             }
+            // Note since when any compose service has been waiting for this tag.
             if let Some(seen) = seen.as_mut().filter(|_| fact.meant.is_some()) {
                 let waits = fact.kept.values().any(|kept| matches!(kept.until, KeptUntil::Aged(_)));
                 seen.awaited_since = seen.awaited_since.or(Some(now)).filter(|_| waits);
@@ -121,14 +134,14 @@ impl<'a> Aging<'a> {
             record.images.tags.extend(seen.map(|seen| (reference.to_owned(), seen)));
         }
         // An update that is old enough itself still waits for those of its dependencies.
-        for (reference, key, id) in ready {
+        for (reference, key, id) in due_updates {
             if let Some((at, fact)) =
                 dependencies_aged_at(stacks, key, images).zip(images.get_mut(reference))
             {
                 fact.keep(key.clone(), KeptImage { id, until: KeptUntil::Aged(at) });
                 if let Some(seen) = record.images.tags.get_mut(reference) {
                     seen.awaited_since =
-                        before.get(reference).and_then(|it| it.awaited_since).or(Some(now));
+                        earlier_tags.get(reference).and_then(|it| it.awaited_since).or(Some(now));
                 }
             }
         }
@@ -169,6 +182,8 @@ impl User<'_> {
             || record.services().map(|(_, past)| past).find(|past| past.image == reference);
         let past = record.service(&self.key).or_else(of_tag).filter(|_| !fact.digests.is_empty());
         let Some(past) = past else { return Ok(None) };
+        // For a build, the reference is a base image. The local one can be kept if the release was
+        // built from that reference too.
         if self.declared.build {
             let built = record.images.build_of(&past.image, &past.image_id);
             let is_same_base = built.is_some_and(|built| built.bases.contains_key(reference));
@@ -187,16 +202,19 @@ impl User<'_> {
         present: String,
     ) -> Option<KeptImage> {
         let policy = &self.declared.policy;
+        // "Pinned" means that the local tag already names another image than the present one.
         let is_pinned = fact.local_id.as_ref() != Some(&present);
         let has_update = is_pinned || fact.registry == Registry::Newer;
         let until = match seen.filter(|_| !matches!(fact.registry, Registry::Unknown(_))) {
+            // Nothing is known of the tag, or the registry has not answered.
             None => KeptUntil::LaterRun,
             Some(seen) => {
                 let aged_at = seen.aged_at(policy.image_min_age);
                 // Healing goes by old answers of the registry, so it ends no wait.
                 let is_young = clients.clock.now() < aged_at
                     || clients.is_healing() && seen.awaited_since.is_some();
-                // A withdrawal may move the tag back to the image that runs.
+                // A withdrawal may move the tag back to the image of the release, which needs no
+                // wait.
                 let past = record.service(&self.key);
                 let is_young =
                     is_young && !past.is_some_and(|it| it.image_digests.contains(&seen.digest));
@@ -205,6 +223,8 @@ impl User<'_> {
                         KeptUntil::Aged(aged_at)
                     }
                     _ if is_young => KeptUntil::LaterRun,
+                    // The image is old enough. Nothing is kept if the local tag names either that
+                    // image or the present one. A third image under the tag must not be deployed.
                     _ if fact.digests.contains(&seen.digest) || !is_pinned => return None,
                     _ => KeptUntil::Pulled,
                 }
@@ -214,9 +234,10 @@ impl User<'_> {
     }
 }
 
-/// The image that a compose service has for its reference: the recorded one, unless that is gone or
-/// for another platform, or a container runs the one that has the tag. `None` if the reference is
-/// new, or has no image for the platform.
+/// The image that a compose service has for its reference. That is the recorded one, with these
+/// exceptions, in which it is the one under the local tag: a container runs the tagged image, or
+/// the recorded one is gone or for another platform. `None` if the reference is new, or has no
+/// local image for the platform.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

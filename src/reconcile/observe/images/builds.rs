@@ -4,6 +4,9 @@
 //! the contexts and the Dockerfile) and its base images. A commit to `web/Dockerfile` or a moved
 //! base tag makes the image of `web` due, and a revert finds the earlier image again. Nothing is
 //! built here.
+//!
+//! `own` marks what renew builds itself: `sources.own()` lists those images, and `bases_of` gives
+//! each base image with an `own` reference if renew builds that base too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,6 +76,7 @@ pub(in crate::reconcile::observe) fn stage(
 ) {
     for (reference, _) in sources.own() {
         let mut users = desired.stacks.iter().flat_map(|stack| stack.services.values());
+        // The tag stays if renew only reports on all the compose services that use it.
         let may_move =
             users.any(|user| user.image == *reference && user.policy.changes != Changes::Observed);
         let Some(image) = images.get_mut(reference) else { continue };
@@ -103,9 +107,12 @@ fn wanted_bases(
     let mut bases = BaseImages::new();
     for (name, own) in sources.bases_of(of) {
         let base = images.get(own.unwrap_or(name)).zip(sources.get_own(of));
+        // `seen_by` allows for an older base that this compose service keeps (`image_min_age`).
         let Some(base) = base.map(|(base, source)| base.seen_by(&source.key)) else { continue };
         let names = match (base.build.as_ref().filter(|_| own.is_some()), &base.registry) {
+            // renew has yet to build this base, so the hash of its sources stands in for its id.
             (Some(build), _) if build.image_id.is_none() => BTreeSet::from([build.key.clone()]),
+            // The tag of the base has moved, so the build would get the registry's digest.
             (None, Registry::Newer) => base.meant.iter().cloned().collect(),
             _ => names_here(&base),
         };
@@ -127,6 +134,8 @@ fn built_by_hand(
     Some(BuildFact { is_due: !changes.is_empty(), changes, ..BuildFact::default() })
 }
 
+/// For an image that renew builds: says whether a build is due, and what has changed since the
+/// image of the release.
 fn built_by_renew(
     clients: &Clients<'_>,
     source: &Source<'_>,
@@ -134,6 +143,7 @@ fn built_by_renew(
     record: &Record,
     (reference, image): (&str, &ImageFact),
 ) -> Result<BuildFact, Problem> {
+    // Find the latest recorded build from these very sources, and whether its image is still here.
     let mut all = record.images.built.get(reference).into_iter().flatten();
     let found = all.rfind(|built| changes(source.recipe, bases, built).is_empty());
     // If a rival compose service has another recipe for the same name, the build always counts as
@@ -143,7 +153,8 @@ fn built_by_renew(
         Some(Ok(id)) => image_id == image.local_id || clients.observed_image(&id)?.is_some(),
         Some(Err(_)) | None => false,
     };
-    // Of several compose services with this image, one may be further behind than the others.
+    // Name the changes since the image of the release. Of several compose services with this image,
+    // the one with the oldest build counts.
     let users =
         record.services().filter(|(key, past)| past.image == reference || *key == source.key);
     let running = users.filter_map(|(_, past)| record.images.build_of(&past.image, &past.image_id));

@@ -60,7 +60,8 @@ pub fn is_here(clients: &Clients<'_>, id: &str) -> Result<bool, Problem> {
     Ok(clients.observed_image(&id)?.is_some())
 }
 
-/// A name for the image of a release that cannot move: its id, or its digest if it has to be pulled again.
+/// An unchanging name for the image of a release: its id, or its digest if the image is gone and
+/// has to be pulled again.
 ///
 /// # Errors
 /// Fails if the engine does not answer.

@@ -3,7 +3,8 @@
 //! If somebody has built `shop:latest` here, it differs from the registry's image of that name, but
 //! that is no moved tag, and a pull would replace their build. Docker's classic image store gives
 //! only pulled images a registry digest. The containerd store gives one to all, so there the
-//! record, the engine and at last the registry are asked.
+//! record, the engine and at last the registry are asked. Such a digest is called *unproven*, and
+//! only images of the containerd store have one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,11 +42,14 @@ pub(in crate::reconcile::observe) fn of(
         Some(ImageOrigin::Built) => return Origin::ThisHost,
         Some(ImageOrigin::Loaded | ImageOrigin::Partial) | None => {}
     }
+    // Ask the registry for the image's own digest, unless it has already failed to answer for the
+    // tag.
     match answer.clone().and_then(|_| clients.registry_digest(&tag.at(&own), Some(id), age_max)) {
         Ok(_) => Origin::Registry,
         Err(failure) => match failure.kind {
             LookupFailureKind::NotFound => Origin::ThisHost,
-            // Docker Hub denies access to a short name that it lacks, although none of them is private.
+            // Docker Hub denies access to a short name that it lacks, although none of them is
+            // private.
             LookupFailureKind::Denied if is_short(tag) => Origin::ThisHost,
             _ if looks_made_here(clients, (tag, image)) => Origin::ThisHost,
             _ => Origin::Unknown(failure),
@@ -57,10 +61,13 @@ pub(in crate::reconcile::observe) fn of(
 /// the registry need not be asked.
 pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known: &Images) -> bool {
     let id = image.id.as_str();
+    // In the classic store, an image without a digest was made here, unless the record knows
+    // better.
     if image.unproven_digest().is_none() {
         return image.repo_digests.is_empty() && !known.from_registry.contains(id);
     }
-    // Under any other name the image may have been pushed since its build.
+    // In the containerd store, a built image is certain to be local only under a short name. Under
+    // any other name it may have been pushed since its build.
     is_short(tag)
         && !known.is_pulled(id)
         && (image.labels.contains_key("com.docker.compose.project")
@@ -68,12 +75,15 @@ pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known
             || by_engine(clients, image) == Some(ImageOrigin::Built))
 }
 
-/// Returns true if the engine alone suggests that an image of the containerd store was built or loaded.
+/// Returns true if the engine alone suggests that an image of the containerd store was built or
+/// loaded.
 pub fn looks_made_here(clients: &Clients<'_>, (tag, image): (&Named, &Image)) -> bool {
     match by_engine(clients, image) {
         Some(ImageOrigin::Built | ImageOrigin::Loaded) => true,
         Some(ImageOrigin::Pulled | ImageOrigin::Partial) => false,
-        // Docker Hub has the images with short names for many platforms, and a pull takes one.
+        // The engine names no origin, and sees no sign that parts of the image are missing. A
+        // pulled image with a short name would lack parts: Docker Hub has it for many platforms,
+        // and a pull takes one.
         None => is_short(tag),
     }
 }
@@ -94,6 +104,8 @@ fn is_short(tag: &Named) -> bool {
     tag.registry() == "docker.io" && tag.repository().starts_with("library/")
 }
 
+/// The origin of an image according to the engine. A failed request counts as `Partial`, which
+/// means that the origin is unknown and the image may have been pulled.
 fn by_engine(clients: &Clients<'_>, image: &Image) -> Option<ImageOrigin> {
     let origin = clients.engine().ok().and_then(|engine| engine.origin(&image.id).ok());
     origin.unwrap_or(Some(ImageOrigin::Partial))
@@ -109,6 +121,8 @@ pub(in crate::reconcile::observe) fn note(
     for fact in images.values() {
         let Some(id) = &fact.local_id else { continue };
         needed.insert(id.clone());
+        // Both cases concern the containerd store, where the digest is the id. The comparison with
+        // the registry has cleared the `digests` of an image that was made here.
         if matches!(fact.registry, Registry::Same | Registry::Newer)
             && fact.digests.iter().any(|digest| digest.ends_with(id))
         {

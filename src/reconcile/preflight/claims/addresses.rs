@@ -29,6 +29,8 @@ pub(in crate::reconcile::preflight) fn check(
             return Ok(Some(problem));
         }
         for other in holders {
+            // A container frees the address if it is the candidate's own and is replaced. Any other
+            // has to go, or be replaced by one without the address.
             let is_freed = match candidate.owns(&other.labels) {
                 true => candidate.action.step == Step::Recreate,
                 false => {
@@ -70,6 +72,7 @@ fn check_range(
     let found = preflight.network(network)?;
     let definition = candidate.model().top("networks", key);
     let declared = pools(definition);
+    // The reserved addresses are those of the existing network, or else the declared ones.
     let pools = found.map_or(&declared, |found| &found.pools);
     // Without a declared subnet the engine chooses one, and allows no fixed address in it.
     let subnets = if definition["external"] == true { pools } else { &declared };

@@ -30,6 +30,8 @@ pub fn may_be_held(
         match claim {
             Claim::Port(port) => ports.push(*port),
             Claim::Data(place) => data.push(place.clone()),
+            // A name that no container has is free. A taken name or an address needs a closer
+            // check.
             Claim::Name(name) if engine.inspect(&ContainerId(name.clone()))?.is_none() => {}
             Claim::Name(_) | Claim::Address(..) => return Ok(true),
         }

@@ -22,6 +22,8 @@ pub(in crate::reconcile::preflight) fn check(
     };
     let id = ContainerId(wanted.clone());
     let Some(found) = preflight.clients.engine()?.inspect(&id)? else { return Ok(None) };
+    // The engine also finds a container by its id, so the name is compared. The name is free if its
+    // holder is removed, is the candidate's own, or is replaced by one with another name.
     let stays = found.name == wanted && !preflight.is_removed(&found.id);
     let claim = Claim::Name(wanted.clone());
     if !stays || candidate.owns(&found.labels) || preflight.gives_up(&found.labels, &claim) {

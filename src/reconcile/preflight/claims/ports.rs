@@ -20,7 +20,10 @@ pub(in crate::reconcile::preflight) fn check(
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let n_new = count_new(preflight, candidate);
+    // Each entry of `ports:` gives a choice of host ports: a single one, or a range.
     let choices = wanted(candidate.declared);
+    // The containers that publish these ports are listed only if needed. With too many ports for a
+    // filter, all running containers are listed.
     let publishers = LazyCell::new(|| match choices.concat() {
         ports if ports.len() > FILTERED_MAX => preflight.running().map(<[_]>::to_vec),
         ports => Ok(preflight.clients.engine()?.publishing(&ports)?),
@@ -28,7 +31,8 @@ pub(in crate::reconcile::preflight) fn check(
     for choice in &choices {
         // With fewer ports than replicas, the replicas that get a port start, as with `up` by hand.
         let n_needed = n_new.min(choice.len());
-        let (mut n_free, mut first) = (0, None);
+        // Count free ports until there are enough. If there are not, report the first taken one.
+        let (mut n_free, mut first_taken) = (0, None);
         for port in choice {
             let holder = match has_already(preflight, candidate, port) {
                 true => None,
@@ -39,14 +43,14 @@ pub(in crate::reconcile::preflight) fn check(
             };
             match holder {
                 None => n_free += 1,
-                Some(holder) => first = first.or(Some((port, holder))),
+                Some(holder) => first_taken = first_taken.or(Some((port, holder))),
             }
             if n_free >= n_needed {
-                first = None;
+                first_taken = None;
                 break;
             }
         }
-        if let Some((port, holder)) = first {
+        if let Some((port, holder)) = first_taken {
             return Ok(Some(taken(candidate.name(), port, &holder)));
         }
     }
@@ -55,12 +59,12 @@ pub(in crate::reconcile::preflight) fn check(
 
 /// Counts the containers to create. Each needs its own port.
 fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
-    let stay = match candidate.action.step {
+    let n_staying = match candidate.action.step {
         Step::Start => preflight.observation.containers_of(&candidate.key).count(),
         _ => 0,
     };
     let wanted = candidate.model().replicas(candidate.declared);
-    usize::try_from(wanted).unwrap_or(usize::MAX).saturating_sub(stay).max(1)
+    usize::try_from(wanted).unwrap_or(usize::MAX).saturating_sub(n_staying).max(1)
 }
 
 /// Returns true if the port is that of a container which the candidate replaces.

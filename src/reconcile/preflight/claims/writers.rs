@@ -60,8 +60,9 @@ pub fn of(
         theirs.retain(|place| data.iter().any(|it| it.overlaps(place)));
         theirs
     };
-    // The engine's filter finds only the very same path. The mounted folders above and below it are
-    // taken from an earlier list of all containers.
+    // The engine's filter finds only the very same path, and would miss `/srv` when asked for
+    // `/srv/db`. So the mounted folders above and below it are added, from an earlier list of all
+    // containers (a poll) if there is one.
     let mut asked = data.to_vec();
     if data.iter().any(|place| matches!(place, Data::Path(_)))
         && let Some(poll) = clients.round.earlier_poll(clients.clock)

@@ -36,7 +36,8 @@ pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     }
 }
 
-/// Each compose service that takes data over from an orphan which the plan removes, with that orphan.
+/// Lists the heirs, each with its orphan. An orphan is a container that git no longer declares. If
+/// the plan removes it, a new container that begins to write its data is its heir.
 fn heirs(Plan { target, observation, actions, .. }: &Plan) -> Vec<(ServiceKey, ServiceKey)> {
     let removals =
         actions.iter().filter(|it| (it.step, it.reason) == (Step::Remove, Reason::Orphan));
@@ -52,7 +53,8 @@ fn heirs(Plan { target, observation, actions, .. }: &Plan) -> Vec<(ServiceKey, S
     heirs
 }
 
-/// Predicts the files that are still unmoved after the move step.
+/// Predicts the files that still differ from the commit after the step that updates the working
+/// tree. That is none, unless a veto keeps the files from moving.
 pub fn expected_unmoved(scope: RunScope<'_>, plan: &Plan) -> Result<Unmoved, Problem> {
     if plan.vetoes.files_may_move() { Ok(Unmoved::default()) } else { plan.target.unmoved(scope) }
 }

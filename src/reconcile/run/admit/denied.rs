@@ -41,10 +41,12 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked
         return blocked;
     }
     let comparison = Comparison::new(plan, &plan.observation.record);
-    // A file may have been written since the target was resolved.
+    // Ask again which files are contested, since one may have been written during this run.
     let (paths, contested) = (paths(scope, plan), scope.cx.worktree.contested(scope.name()));
     for action in actions {
         let key = action.key();
+        // A contested file blocks each change that mounts it or is defined by it. Any other file
+        // blocks only a container that mounts it, and that is replaced to follow git.
         let is_in_the_way = |path: &&String| match contested.0.contains(*path) {
             true => {
                 (mounts(plan, &key, path) || defines(plan, &key, path))
@@ -67,14 +69,16 @@ fn paths(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
     // The step that moves the files reports a failure of git.
     let (worktree, unmoved) = (&scope.cx.worktree, plan.target.unmoved(scope).unwrap_or_default());
     let mut paths = worktree.denied(scope.name(), &unmoved);
-    let (written, asked) = (
+    // `conflicts` lists the written files about which a person is asked.
+    let (written, in_conflict) = (
         worktree.diff().written_files(scope.name()),
         written_files::conflicts(scope, &plan.target),
     );
-    paths.retain(|path| !written.contains(path) || asked.iter().any(|it| it.path == *path));
+    paths.retain(|path| !written.contains(path) || in_conflict.iter().any(|it| it.path == *path));
     paths
 }
 
+/// Returns true if git's version of a compose service mounts `path`.
 fn mounts(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
     let unmoved = Unmoved([path.to_owned()].into());
     plan.target.desired.service(key).is_some_and(|declared| unmoved.touches_any(&declared.files))
@@ -86,6 +90,7 @@ fn defines(plan: &Plan, key: &ServiceKey, path: &str) -> bool {
         .is_some_and(|(stack, _)| stack.resolved.tracked.contains_key(path))
 }
 
+/// Explains why `path` cannot be updated. It tells the three causes apart, the last one first.
 fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
     let (top, file) = (scope.top(), scope.top().join(path));
     if scope.cx.worktree.diff().awaits_consent(scope.name(), path) {
@@ -113,6 +118,7 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
             ),
         );
     }
+    // The cause is a missing permission.
     let user = owner(top).unwrap_or_default();
     // The advice names the topmost folder of the path that another user owns, or else the file.
     let places = file.ancestors().take_while(|place| *place != top);

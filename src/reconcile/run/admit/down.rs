@@ -36,6 +36,7 @@ pub fn fall_back(
     if down.is_empty() {
         return Ok(());
     }
+    // Collect the reasons for which git's version of these containers cannot be created.
     let mut impossible = networks::on_the_way_forward(scope, plan, &plan.remaining(tried))?;
     impossible.extend(super::preflight::impossible(scope, plan, &down, &[])?);
     // A container that hands a port or data to another service (a giver) keeps it while that
@@ -44,11 +45,13 @@ pub fn fall_back(
     if down.iter().any(|action| action.step == Step::Recreate) {
         impossible.extend(waiting_givers(scope, plan, &plan.remaining(tried), predict_run)?);
     }
+    // These wait because they belong with another change, whose image could not be pulled.
     let tied = missing_images::blocked(plan, &down);
     let mut blocked = BTreeSet::new();
     for action in &down {
         let key = action.key();
         let denied = denied_privileges(&plan.target, record, std::slice::from_ref(action));
+        // The first of these is reported: a missing image, a failed check, a denied privilege.
         let obstacles = [plan.image_problem(action), impossible.get(&key), denied.as_ref()];
         let obstacle = obstacles.into_iter().flatten().next().cloned();
         if tied.contains_key(&key) {
@@ -58,6 +61,7 @@ pub fn fall_back(
             || is_refused_its_content(plan, action)
             || needs_release(plan, record, action)
         {
+            // The veto carries the error, if there is one. It does not stop the healing action.
             plan.vetoes.add(Source::Down, Extent::LeftOut, obstacle);
             blocked.insert(key);
         }
@@ -77,8 +81,11 @@ fn plan_healing(
     mut blocked: BTreeSet<ServiceKey>,
 ) -> Result<(), Problem> {
     let waiters = blocked.iter().cloned().map(Waiter::ComposeService);
-    let mut actions = plan.wait(scope, record, &[], waiters, &Why::Down)?;
-    for action in &mut actions {
+    // Plan again with the blocked ones on the wait list, which keeps them on their release. `wait`
+    // puts the new plan into `plan.actions`, and returns the old actions.
+    let mut old_actions = plan.wait(scope, record, &[], waiters, &Why::Down)?;
+    // Take each usable healing action over into the old plan. Those without one stay in `blocked`.
+    for action in &mut old_actions {
         if let Some(healing) = plan.actions.iter().find(|healing| healing.key() == action.key())
             && healing.step != Step::Nothing
             && (!healing.pull || plan.image_problem(action).is_none())
@@ -87,7 +94,7 @@ fn plan_healing(
             action.clone_from(healing);
         }
     }
-    plan.actions = actions;
+    plan.actions = old_actions;
     if blocked.is_empty() {
         return Ok(());
     }
@@ -97,7 +104,8 @@ fn plan_healing(
     plan.observe_again(scope, record)
 }
 
-/// Returns true if git wants new containers for a recorded compose service that is down.
+/// Returns true if a compose service was deployed before and is down, and git wants new containers
+/// for it. That includes a change which is refused for its content or its privileges.
 fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     let is_wanted = action.makes()
@@ -110,6 +118,8 @@ fn is_down_and_wanted(plan: &Plan, record: &Record, action: &Action) -> bool {
 }
 
 /// Returns true if an action is refused, and only the release can repair its compose service.
+/// Either the release was made in another directory or with other mounts or networks than git
+/// declares, or a container has started on a torn file.
 fn needs_release(plan: &Plan, record: &Record, action: &Action) -> bool {
     is_refused_elsewhere(record, action)
         || action.reason == Reason::Refused && is_on_torn_file(plan, &action.key())
@@ -119,8 +129,9 @@ fn is_on_torn_file(Plan { observation, .. }: &Plan, key: &ServiceKey) -> bool {
     observation.facts_of(key).any(|fact| observation.observed.torn.contains_key(&fact.id))
 }
 
-/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`, or for
-/// an encrypted secret.
+/// Returns true if the data guard refuses an action because the new image has moved its `VOLUME`,
+/// or for an encrypted secret. The data guard is the planner's check for changes that could harm
+/// data.
 fn is_refused_its_content(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     action.reason == Reason::Refused

@@ -54,6 +54,7 @@ pub type PredictRun = fn(&Context<'_>, &Service) -> PredictedRun;
 /// # Errors
 /// Fails as interrupted if the run is postponed, and if the engine does not answer.
 pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem> {
+    // A run that another run has started (a rollback, or healing during a build) never yields.
     if scope.is_inner() {
         return Ok(());
     }
@@ -66,6 +67,7 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     {
         return Err(postpone(scope));
     }
+    // Find a provider that has yet to run in this pass, or that the daemon should add to it.
     let (name, mut providers) = (scope.name(), providers(scope, plan)?.into_iter());
     let found = providers.find(|(other, can_go_first)| *can_go_first || is_due_too(scope, other));
     let Some((provider, is_in_pass)) = found else { return Ok(()) };
@@ -76,14 +78,16 @@ pub fn yield_to_provider(scope: RunScope<'_>, plan: &Plan) -> Result<(), Problem
     Err(postpone(scope))
 }
 
-/// Returns true if the daemon should add the provider `other` to this pass. That is so if this
-/// service has overtaken `other` in the daemon's queue, as after a webhook, or if both come from
-/// one `discover` entry, in which nobody has chosen who goes first.
+/// Returns true if the daemon should add the provider `other` to this pass. There are two cases:
+///
+/// - This service has overtaken `other` in the daemon's queue, as after a webhook.
+/// - Both come from one `discover` entry, in which nobody has chosen who goes first.
 fn is_due_too(scope: RunScope<'_>, other: &str) -> bool {
     let RunScope { cx, service, .. } = scope;
     let entry = |service: &Service| cx.config.entry_of_service(service);
     let is_of_entry =
         entry(service).is_some_and(|own| cx.config.service(other).and_then(entry) == Some(own));
+    // Only a pass of the daemon has a doorbell.
     cx.clients.doorbell.is_some()
         && !cx.queue.has_run(other)
         && !cx.queue.is_deadlocked(scope.name())
@@ -147,34 +151,38 @@ pub fn negotiate(
     // Two kinds of partner go before this run: its givers, and its takers that have yet to pull an
     // image. Such a taker pulls, finds that its giver has not run, and postpones itself in turn. So
     // the port is not closed during the download.
-    let first = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
-    let first: Vec<String> = first.filter(|other| !queue.has_run(other)).collect();
+    let earlier_partners = exchange.givers(name).into_iter().chain(exchange.pulling_takers(name));
+    let earlier_partners: Vec<String> =
+        earlier_partners.filter(|other| !queue.has_run(other)).collect();
     // A run that has `tried` an action must report it, so it cannot be postponed. Nor can a run
     // when all remaining services wait for each other.
-    if !first.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
-        log::debug!("{name} comes after {first:?}: a port, name or address moves between them");
-        for other in &first {
+    if !earlier_partners.is_empty() && tried.is_empty() && !queue.is_deadlocked(name) {
+        log::debug!(
+            "{name} comes after {earlier_partners:?}: a port, name or address moves between them"
+        );
+        for other in &earlier_partners {
             queue.run_partner_next(name, other);
         }
         return Err(postpone(scope).into());
     }
+    // This run goes ahead. What its givers have not released by this time counts as taken.
     let mut impossible = preflight::impossible(scope, plan, &remaining, &[])?;
     impossible.extend(exchange.blocked_givers(name));
     // A taker whose lock another run holds could not follow at once, so its giver stays.
-    let mut free = Vec::new();
+    let mut free_takers = Vec::new();
     for taker in exchange.takers(name) {
         match wait.still_busy(scope.cx, &taker)? {
             Some(busy) => impossible.extend(exchange.blocked_by_busy_taker(name, &taker, &busy)),
-            None => free.push(taker),
+            None => free_takers.push(taker),
         }
     }
     // A stack that has left git remembers its takers, so that it can run again if they fail (see
-    // `succession`). A taker that is part of a release has proved good already.
+    // `succession`). A taker that is deployed and verified already is left out.
     if scope.service.is_leaving() {
         plan.successors = exchange.successors(name);
         plan.successors.retain(|successor| !scope.cx.state.is_proven(successor));
     }
-    for taker in &free {
+    for taker in &free_takers {
         queue.run_partner_next(name, taker);
     }
     Ok(impossible)
@@ -234,6 +242,7 @@ fn exchange(
     predict_run: PredictRun,
 ) -> Result<Exchange, Problem> {
     let (cx, name) = (scope.cx, scope.name());
+    // Only an action that creates or removes containers can take part in a handover.
     let changes = actions.iter().any(|action| action.makes() || action.step == Step::Remove);
     if !changes || scope.is_rollback() || !partners::has_other_services(cx, name) {
         return Ok(Exchange::default());

@@ -32,6 +32,7 @@ pub fn take(
     tried: &[Action],
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
+    // A run that was refused a slot does not ask again for a later plan.
     if let Some(earlier) = refusal(plan).cloned() {
         return only_heal(scope, plan, record, tried, &earlier).map(drop);
     }
@@ -44,6 +45,8 @@ pub fn take(
     if problem.trouble == Trouble::Pending && (is_stuck || has_waited_long(scope)) {
         problem.trouble = Trouble::Refused;
     }
+    // If the server cannot be asked, and nothing that works would stop here, the change goes ahead
+    // without a slot. A slot that another host holds is always respected.
     if problem.cause != Cause::LeaseTaken && plan.gate(scope).is_down(&acting, &plan.observation)? {
         notes.push(format!("down here, so changed without a slot: {}", problem.message));
     } else if only_heal(scope, plan, record, tried, &problem)? {
@@ -79,25 +82,27 @@ pub fn refusal(plan: &Plan) -> Option<&Problem> {
     plan.vetoes.of(Source::Lease).or(plan.vetoes.of(Source::Turn))
 }
 
-/// Returns true if a FleetLock server has had no slot for a whole turn. Unlike etcd, it does not say
-/// since when its slots are taken.
+/// Returns true if a FleetLock server has had no slot for a whole turn. Unlike etcd, it does not
+/// say since when its slots are taken.
 fn has_waited_long(scope: RunScope<'_>) -> bool {
     let is_fleetlock =
         scope.service.lease.iter().any(|it| matches!(it.url, LeaseUrl::FleetLock(_)));
     let history = History::read_status(&scope.cx.state, scope.name()).unwrap_or_default();
     history.last.filter(|_| is_fleetlock).is_some_and(|last| {
-        // Recognise a wait for a turn in the last run: its actions were refused, but its result was
-        // not. A refusal by the gate or the data guard shows in the result too.
+        // The last run waited for a turn if its actions were refused but its result was not. A
+        // refusal for too few healthy peers, or to protect data, shows in the result too.
         let waits = last.result != Known(Outcome::Refused)
             && last.waits.iter().any(|wait| wait.reason == Known(Reason::Refused));
+        // The wait is long if the last run reported it as an error already, or if it has lasted
+        // `TURN_MAX`.
         last.error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::LeaseTaken)
             || waits && scope.now() - last.since >= TURN_MAX
     })
 }
 
-/// Notes in the slot's journal the `actions` whose results decide if the slot is given back. Call
-/// it just before they are applied, so that an action which was blocked, or to which `pre_script`
-/// has objected, cannot keep the slot.
+/// Notes the `actions` in the slot's journal. Their results decide if the slot is given back. Call
+/// it just before they are applied. An action that was blocked, or to which `pre_script` has
+/// objected, then cannot keep the slot.
 ///
 /// # Errors
 /// Fails if the journal cannot be read or written.
@@ -112,7 +117,8 @@ pub fn cover(
     }
     let mut changes = BTreeSet::new();
     for action in actions.iter().filter(|action| concerns_fleet(plan, record, action)) {
-        // After `renew unlock`, healing a quarantined compose service must not keep the slot again.
+        // Healing a compose service whose change has failed is not noted. It would keep the slot
+        // again after `renew unlock` has freed it.
         if !has_failed(plan, action) || begins_undo(plan, record, action) {
             changes.insert(journal_key(&action.key()));
         }
@@ -125,8 +131,12 @@ pub fn concerns_fleet(plan: &Plan, record: &Record, action: &Action) -> bool {
     needs_slot(plan, record, action) || Comparison::new(plan, record).is_change(action)
 }
 
-/// Returns true if an action stops a container or begins a rollback. Also if it gives a new version to a
-/// recorded compose service that is down, because that version may have failed on another host.
+/// Returns true if an action needs a slot, which it does in three cases:
+///
+/// - It stops a container.
+/// - It begins a rollback.
+/// - It gives a new version to a compose service that was deployed before and is down. That version
+///   may have failed on another host.
 fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
     let key = action.key();
     stops(action, &plan.observation)
@@ -137,7 +147,8 @@ fn needs_slot(plan: &Plan, record: &Record, action: &Action) -> bool {
             && Comparison::new(plan, record).is_change(action)
 }
 
-/// Returns true for the first try to roll back a change that failed after its run, in probation.
+/// Returns true for the first try to roll back a change that failed in probation, the time after
+/// its run in which it is still watched. The record has no attempt (a change in progress) then.
 fn begins_undo(plan: &Plan, record: &Record, action: &Action) -> bool {
     plan.undoes(action) && record.attempt(&action.key()).is_none()
 }
@@ -158,14 +169,17 @@ fn only_heal(
 ) -> Result<bool, Problem> {
     let comparison = Comparison::new(plan, record);
     let mut left_out = plan.remaining(tried).iter().any(|action| comparison.is_change(action));
-    let before = plan.wait(scope, record, &[], [Waiter::All], &Why::LeaseSlot)?;
+    // `wait` puts the new plan into `plan.actions`, and returns the old actions.
+    let old_actions = plan.wait(scope, record, &[], [Waiter::All], &Why::LeaseSlot)?;
     let mut actions = plan.actions.clone();
     let is_down = plan.gate(scope).is_down(&actions, &plan.observation)?;
     // Undoing a failed change never waits, and takes its dependents along.
     let undoes = actions.iter().any(|action| plan.undoes(action));
+    // An action that was tried already stays as it was. Each change that has lost its step, or that
+    // still stops a working container, is shown as refused with the lease's problem.
     for action in &mut actions {
         let key = action.key();
-        let wanted = before.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
+        let wanted = old_actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
         let was_deferred = wanted.is_some() && action.reason == Reason::Deferred;
         if let Some(done) = tried.iter().find(|done| done.belongs_to(&key)) {
             action.clone_from(done);

@@ -34,12 +34,15 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
         let key = action.key();
         let Some((stack, service)) = declared(&target.stacks.list, &key) else { continue };
         let folder = stack.folder(scope.top());
+        // Skip a compose service that has a container in the new folder already, or that is only
+        // healed as it was deployed.
         let has_arrived =
             observation.facts_of(&key).any(|it| it.working_dir.as_deref() == folder.to_str());
         if has_arrived || record.is_release() && !Comparison::new(plan, record).is_change(action) {
             continue;
         }
         arriving.push(key);
+        // Look for each missing file in all earlier folders of the stack.
         for (name, cause) in lacking(stack, service, scope.top()) {
             for former in moved.folders().map(|former| git.base().join(former).join(&name)) {
                 if scope.top().join(&former).exists() && is_of_host(scope, &former)? {
@@ -62,6 +65,7 @@ fn lacking(stack: &Stack, service: &serde_json::Value, top: &Path) -> Vec<(PathB
     let mut files = vec![(folder.join(".env"), Cause::ComposeEnvFile)];
     files.extend(binds.filter_map(path_of).map(|path| (path.into(), Cause::MountMissing)));
 
+    // A file that the commit brings is not missing, even if the working tree lacks it so far.
     let comes = |path: &Path| {
         let path = path.strip_prefix(top).ok().and_then(Path::to_str).unwrap_or_default();
         stack.resolved.sources.contains_key(path) || stack.resolved.tracked.contains_key(path)

@@ -31,6 +31,7 @@ pub fn hold_tied(
     if tied.is_empty() {
         return Ok(());
     }
+    // A compose service on the wait list is planned from its deployed version, and not from git.
     for (waiter, why) in tied {
         plan.target.waiting.add(waiter, why);
     }

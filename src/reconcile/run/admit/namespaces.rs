@@ -12,7 +12,8 @@ use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
 use crate::sys::container::Namespace;
 
-/// The `actions` that could not be carried out or verified as configured. Healing is never among them.
+/// Finds the `actions` that could not be carried out or verified as configured. Only a signal or a
+/// replacement that follows git counts, so healing is never among them.
 pub fn blocked(service: &Service, actions: &[&Action]) -> Blocked {
     let changes = actions.iter().filter(|action| action.follows() || action.step == Step::Signal);
     changes.filter_map(|action| Some((action.key(), check(service, action.step).err()?))).into_map()

@@ -31,7 +31,7 @@ pub fn veto(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) -> Result<()
 }
 
 /// Finds the `actions` that follow git onto a changed network which cannot be recreated. Only a
-/// change that was accepted counts, since the data guard refuses the others anyway.
+/// change that an operator has accepted counts, since the planner refuses the others anyway.
 pub fn on_the_way_forward(
     scope: RunScope<'_>,
     Plan { target, observation, .. }: &Plan,
@@ -47,6 +47,8 @@ pub fn on_the_way_forward(
         Preflight::new(scope.cx.clients, &target.stacks, observation, &following, scope.top());
     for stack in target.stacks.list.iter().zip(&target.desired.stacks) {
         for network in examine(&preflight, stack, &observation.record)? {
+            // `danger` is the refusal of this change, and `renew accept` stores its fingerprint.
+            // `members` are the compose services on the network that get new containers.
             if let Renewal::Impossible(_, problem) = network.renewal
                 && observation.record.accepted.contains(&network.danger.fingerprint)
             {
@@ -69,6 +71,8 @@ fn on_the_way_back(
     let preflight = Preflight::new(scope.cx.clients, stacks, observation, actions, scope.top());
     for stack in stacks.list.iter().zip(&target.effective().stacks) {
         for network in examine(&preflight, stack, &observation.record)? {
+            // `goes_back` means that a compose service on the network returns to its deployed
+            // version. The network stays as it is, which blocks only an address outside it.
             if let Renewal::Impossible(staying, why) = &network.renewal
                 && (network.goes_back || scope.is_rollback())
             {
@@ -82,6 +86,7 @@ fn on_the_way_back(
 /// Returns true if the plan creates a container in a project that has a changed network.
 fn has_any(Plan { target, observation, actions, .. }: &Plan) -> bool {
     actions.iter().filter(|action| action.makes()).any(|action| {
+        // The effective version has the deployed definition in place of each change that waits.
         let mut versions = [&target.desired, target.effective()].into_iter();
         versions.any(|desired| changes(desired, &observation.record, &action.project))
     })

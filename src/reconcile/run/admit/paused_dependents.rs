@@ -15,12 +15,14 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::sharing::ties;
 
-/// The `actions` that would take a namespace from a running container of a paused service. Repairs go ahead.
+/// Finds the `actions` that would take a namespace from a running container of a paused service. A
+/// repair, such as replacing an unhealthy container, goes ahead.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<Blocked, Problem> {
     let mut blocked = Blocked::new();
     for action in actions.iter().filter(|it| it.step == Step::Recreate && !it.reason.is_repair()) {
         let key = action.key();
         for parent in plan.observation.containers_of(&key).filter(|it| plan.observation.works(it)) {
+            // These are the names of the services that refer to the container by its name.
             let dependents = scope.cx.worktree.ownership().dependents(&parent.name);
             for name in dependents {
                 if let Some(service) = scope.cx.config.service(&name)
@@ -47,6 +49,7 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
 /// Returns true if a container of a service runs in a namespace of `parent`.
 fn runs_within(scope: RunScope<'_>, service: &str, parent: &Container) -> Result<bool, Problem> {
     let parent = Parent::Container(parent.name.clone());
+    // The record (the service's state file) has each compose service as it was deployed.
     for (key, past) in scope.cx.state.record(service)?.services() {
         if ties(&past.definition["service"])
             .iter()

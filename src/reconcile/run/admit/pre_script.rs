@@ -17,7 +17,9 @@ use crate::reconcile::scripts::Scripts;
 /// due.
 pub fn ask(scope: RunScope<'_>, plan: &mut Plan, applied: &mut Applied) -> Result<(), Problem> {
     let actions = blocked::expected(scope, plan, &applied.tried)?;
+    // An action that goes back to the deployed version is no reason to ask.
     let mut forward = actions.iter().filter(|action| !plan.target.restores(&action.key()));
+    // The first start of a service does not wait for a snapshot.
     let stops_any = forward.any(|action| stops(action, &plan.observation))
         || !plan.snapshot.is_first_start && !snapshot_need::due(scope, plan, &actions).is_empty();
     if stops_any { ask_about(scope, plan, &actions, applied) } else { Ok(()) }
@@ -32,7 +34,9 @@ pub fn ask_about(
 ) -> Result<(), Problem> {
     let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
     let objection = match scope.is_preview() {
+        // The script has agreed or objected earlier in this run.
         _ if applied.script_agreed || plan.vetoes.has(Source::Script) => return Ok(()),
+        // A preview skips the check if another error would hide its result.
         true => plan.vetoes.would_show(Source::Script).then(|| scripts.unusable()).flatten(),
         false => scripts.before(&plan.target.stacks, actions, &plan.observation.observed)?,
     };

@@ -31,9 +31,12 @@ use crate::wait::{LockWait, Resumable};
 /// Finds the handovers within the plan, in which one compose service gives a port, a name, an
 /// address or data to another. If one side cannot change, the other side gets a veto too.
 pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
-    let (remaining, made) = (plan.remaining(tried), &plan.target.effective_stacks().list);
+    // New containers come from the effective stacks, which have the deployed version in place of
+    // each change that waits. A handover is called a turn, and its receiving side the taker.
+    let (remaining, effective) = (plan.remaining(tried), &plan.target.effective_stacks().list);
     let declared: &[Stack] = if scope.is_rollback() { &[] } else { &plan.target.stacks.list };
-    plan.turns = turns(made, declared, &plan.observation, &remaining);
+    plan.turns = turns(effective, declared, &plan.observation, &remaining);
+    // If the plan puts a taker off until a later run, its giver keeps the resource until then.
     let (later, now): (Vec<_>, Vec<_>) = plan.turns.iter().cloned().partition(|it| it.taker_waits);
     let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
     plan.vetoes.add_services(Source::Delay, unready(&later, &waiting_takers));
@@ -43,9 +46,9 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
     }
 }
 
-/// Adds vetoes for the changes that the planner or the quorum gate has refused or deferred, and
-/// chooses the files that may move. The containers stay as they are, so their files have to stay
-/// too.
+/// Adds vetoes for the changes that the planner or the quorum gate has refused or deferred. Their
+/// containers stay as they are, so their files in the working tree have to stay too. Also chooses
+/// the files that may move to the new commit.
 pub fn veto_refused(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -57,6 +60,8 @@ pub fn veto_refused(
         vetoes.add_without_error(Source::Refusal);
     }
     vetoes.add(Source::Privilege, Extent::LeftOut, denied_privileges(target, record, actions));
+    // Work out which version each compose service has once the possible changes are made. That
+    // decides which of the files that define a stack, such as its compose file, move.
     if !scope.is_preview() {
         let mut going_ahead = blocked::expected(scope, plan, tried)?;
         going_ahead.extend_from_slice(tried);
@@ -83,6 +88,8 @@ pub fn await_repository(
     target: &Target,
     wait: &mut LockWait,
 ) -> Resumable<()> {
+    // No wait is needed if all files are up to date. There is none either if a compose service
+    // stays on its deployed version (the target has a `fallback`).
     let may_move =
         target.fallback.is_none() && target.unmoved(scope).is_ok_and(|it| !it.0.is_empty());
     let repository = scope.cx.worktree.repository.filter(|_| may_move);
@@ -104,8 +111,10 @@ pub fn impossible(
         actions,
         scope.top(),
     );
+    // Check names, images, networks, volumes, paths and ports.
     let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).blocked()?;
     if !scope.is_rollback() {
+        // These checks do not hold up a return to the deployed version.
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
@@ -113,8 +122,10 @@ pub fn impossible(
         impossible.extend(namespaces::blocked(scope.service, &forward));
         impossible.extend(paused_dependents::blocked(scope, plan, &forward)?);
     }
+    // Check the further images that a container needs, and for blank or encrypted values.
     impossible.extend(pull_jobs::without_helpers(scope, plan, actions));
     impossible.extend(plan.bad_values(scope, actions)?);
+    // These last problems count only for a compose service that has no other.
     for (key, problem) in snapshot_need::blocked(scope, plan, actions)
         .into_iter()
         .chain(missing_images::blocked(plan, actions))

@@ -24,7 +24,7 @@ use crate::wait::Resumable;
 /// start the next hook or the container.
 const HANDOFF: Duration = Duration::from_secs(2);
 
-/// A wait for hooks. Its durations are monotonic times.
+/// A wait for hooks. `began` and `last_seen` (when a hook last ran) are monotonic times.
 pub struct HookWait {
     began: Duration,
     last_seen: Duration,
@@ -46,6 +46,8 @@ scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_
     pub fn advance(&mut self, scope: RunScope<'_>, plan: &Plan) -> Resumable<()> {
         let (clients, hooks) = (scope.cx.clients, in_the_way(scope, plan)?);
         let now = clients.clock.monotonic();
+        // The wait ends shortly after the last hook. If hooks still run, it ends once it has lasted
+        // `verify.timeout` and each hook is older than the time that a run would give it.
         let is_over = if hooks.is_empty() {
             now - self.last_seen >= HANDOFF
         } else {

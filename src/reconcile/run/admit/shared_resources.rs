@@ -26,6 +26,8 @@ const CONSENT: &str = "consent";
 /// run of its pass has ended.
 pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     let queue = &scope.cx.queue;
+    // A run is settled if it has nothing to do, and no earlier change is left to verify. It
+    // registers nothing if no other run has registered resources.
     let is_settled = plan.observation.unproven.is_empty()
         && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);
     if is_settled && !queue.has_occupied() {
@@ -33,10 +35,12 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     }
     queue.occupy(scope.name(), resources(scope, plan));
     // A run that takes over a port never waits: the container that had the port has stopped
-    // already, so nobody serves the port until this run is done.
+    // already, so nobody serves the port until this run is done. `is_changing` shows that a change
+    // has begun.
     !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
 }
 
+/// Lists the resources that this run may change, and those that it relies on.
 fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     let Plan { target, observation, actions, .. } = plan;
     let SharedResources { mut owns, mut uses } = SharedResources::default();
@@ -50,6 +54,9 @@ fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     for stack in &target.stacks.list {
         owns.extend(containers_of(stack.model()));
     }
+    // Both git's version and the effective one count, which differ if a change waits. A stack
+    // `makes` its own networks and volumes, and `takes` the external ones. A tie is a shared
+    // namespace or `volumes_from`.
     for stack in target.desired.stacks.iter().chain(&target.effective().stacks) {
         owns.extend(stack.makes.iter().cloned());
         uses.extend(stack.takes.iter().cloned());
@@ -61,7 +68,8 @@ fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     }
     let service = scope.service;
     let needs_consent = service.pre_script.is_some() || service.health.peers_required > 0;
-    // The gate may have refused only because another run of this pass is just replacing that peer.
+    // The gate refuses a stop if too few peers are healthy. That may only be because another run of
+    // this pass is just replacing a peer, so a refused run waits for the consent too.
     let is_refused = plan.gate(scope).decision() == Gate::Refused;
     if is_refused || needs_consent && actions.iter().any(|action| stops(action, observation)) {
         owns.insert(CONSENT.to_owned());

@@ -20,7 +20,8 @@ use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 use crate::state::record::succession::{Succession, Successor};
 
-/// Notes the `successors` in the record of a stack that is about to be removed.
+/// Notes the `successors` in the record of a stack that is about to be removed, together with its
+/// release. A stack that has no release has nothing to come back to, and gets no note.
 pub fn begin(record: &mut Record, successors: &[Successor]) {
     if successors.is_empty() || !record.is_release() {
         return;
@@ -38,14 +39,17 @@ pub fn review(
     record: &mut Record,
     predict_run: PredictRun,
 ) -> Result<(), Problem> {
+    // A run that another run has started (a rollback, or healing during a build) reviews nothing.
     let Some(mut succession) = record.succession.take_if(|_| !scope.is_inner()) else {
         return Ok(());
     };
-    let (cx, mut failed) = (scope.cx, None);
+    let (cx, mut failed_successor) = (scope.cx, None);
     // A new stack that has proved good keeps the data, so the old one must not write to it again.
     if succession.successors.iter().any(|it| it.takes_data && cx.state.is_proven(it)) {
         succession.successors.clear();
     }
+    // Keep the successors that may still fail. One is dropped if it has left git or the
+    // configuration, or is part of a release. All are dropped if this stack is back in git.
     succession.successors.retain(|successor| {
         let service = cx.config.service(&successor.service).filter(|it| !it.is_leaving());
         let Some(service) =
@@ -60,15 +64,18 @@ pub fn review(
         {
             return true;
         }
+        // If the successor's change is put off, the old stack stands in for it. If it is about to
+        // be created, the note stays in case that fails.
         let actions = foreseen(cx, service, predict_run);
         let is_put_off = is_put_off(&actions);
-        failed = failed.take().or(is_put_off.then(|| successor.service.clone()));
+        failed_successor =
+            failed_successor.take().or(is_put_off.then(|| successor.service.clone()));
         is_put_off || actions.iter().any(Action::makes)
     });
-    if failed.is_some() {
+    if failed_successor.is_some() {
         bring_back(record, &succession);
     }
-    succession.stands_in_for = failed;
+    succession.stands_in_for = failed_successor;
     record.succession = Some(succession).filter(|it| !it.successors.is_empty());
     scope.lock.map_or(Ok(()), |lock| cx.state.store(lock, record))
 }
@@ -78,6 +85,8 @@ pub fn review(
 /// cannot be created.
 pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictRun) {
     let RunScope { cx, service, .. } = scope;
+    // `is_leaving` means that the folder has left git. Only the service's own run goes on here, and
+    // not a rollback, healing during a build, or a preview by another service.
     let Some(own) = service
         .discovered
         .as_ref()
@@ -123,6 +132,8 @@ pub(super) fn foreseen(
     actions
 }
 
+/// Returns true if a service has no plan, or if one of its changes cannot be made yet: it is
+/// refused, blocked, deferred, quarantined or paused, for example.
 fn is_put_off(actions: &[Action]) -> bool {
     actions.is_empty() || actions.iter().any(|it| it.reason.puts_off())
 }
@@ -130,15 +141,16 @@ fn is_put_off(actions: &[Action]) -> bool {
 /// Puts the old release back into the record, so that the run heals its containers.
 fn bring_back(record: &mut Record, succession: &Succession) {
     for (project, past) in &succession.projects {
-        let now = &mut record.projects.entry(project.clone()).or_default().services;
+        let recorded = &mut record.projects.entry(project.clone()).or_default().services;
         for (name, service) in &past.services {
-            now.entry(name.clone()).or_insert_with(|| service.clone());
+            recorded.entry(name.clone()).or_insert_with(|| service.clone());
         }
     }
     (record.commit, record.release) = (succession.commit.clone(), succession.release);
 }
 
-/// Lists the services that have made way for this one, each with the compose service that takes over.
+/// Lists the services that have made way for this one, each with the compose service that takes
+/// over. A compose service that is part of this service's release already is left out.
 pub fn predecessors<'a>(scope: RunScope<'a>, record: &Record) -> Vec<(&'a Service, Successor)> {
     let is_new = |it: &&Successor| {
         it.service == scope.name() && !(record.is_release() && record.service(&it.key).is_some())
@@ -151,14 +163,15 @@ pub fn predecessors<'a>(scope: RunScope<'a>, record: &Record) -> Vec<(&'a Servic
     all
 }
 
-/// After this service has gone back, gives each service that made way for it another run, in which
-/// the old stack can come back.
+/// After this service has been rolled back, gives each service that made way for it another run, in
+/// which the old stack can come back.
 pub fn recall_predecessors(scope: RunScope<'_>, record: &Record) {
     for (service, _) in predecessors(scope, record) {
         scope.cx.queue.run_again(scope.name(), service.name.as_str());
     }
 }
 
+/// Returns true if the successor's whole project is known to have no container.
 fn has_no_container(cx: &Context<'_>, Successor { key, .. }: &Successor) -> bool {
     cx.clients
         .engine()

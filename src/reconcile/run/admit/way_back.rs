@@ -31,13 +31,16 @@ use crate::state::{DataCopy, OrderStage, Record};
 /// The result of the check.
 pub enum WayBack {
     Blocked,
-    /// Nothing is in the way. If data is restored, the `RestorePlan` names the containers that stop.
+    /// Nothing is in the way. If data is restored, the `RestorePlan` names the containers that
+    /// stop.
     Clear(Option<Box<RestorePlan>>),
 }
 
 /// The containers that make way for a restore.
 pub struct RestorePlan {
+    /// Which compose services write which data, and which are their clients.
     pub ties: DataTies,
+    /// The paths of the data that is restored.
     pub places: BTreeSet<PathBuf>,
     /// The compose services that own the data, and their clients.
     pub tied: Keys,
@@ -60,20 +63,22 @@ pub fn check(
     applied: &mut Applied,
     notes: &mut Vec<String>,
 ) -> Result<WayBack, Problem> {
+    // There is nothing to check unless an order is being rehearsed or data is due.
     if !record.awaits_way_back() {
         return Ok(WayBack::Clear(None));
     }
     let order = record.order.as_ref().filter(|_| record.is_rehearsal());
-    let clearing = RestorePlan::of(scope, plan, record)?;
+    let restore = RestorePlan::of(scope, plan, record)?;
+    // An order also waits if this host was refused its turn among the hosts (the lease).
     let mut obstacle = order.and(lease::refusal(plan)).cloned();
-    obstacle = obstacle.or(find_obstacle(scope, plan, record, clearing.as_ref())?);
+    obstacle = obstacle.or(find_obstacle(scope, plan, record, restore.as_ref())?);
     // Only an order asks `pre_script`. Any other restore ends a change to which the script has just
     // agreed.
-    if let (None, Some(clearing), Some(_)) = (&obstacle, &clearing, order) {
-        pre_script::ask_about(scope, plan, &clearing.actions(plan, record), applied)?;
+    if let (None, Some(restore), Some(_)) = (&obstacle, &restore, order) {
+        pre_script::ask_about(scope, plan, &restore.actions(plan, record), applied)?;
         obstacle = plan.vetoes.on_stops().map(|(_, problem)| problem.clone());
     }
-    let Some(mut why) = obstacle else { return Ok(WayBack::Clear(clearing.map(Box::new))) };
+    let Some(mut why) = obstacle else { return Ok(WayBack::Clear(restore.map(Box::new))) };
     if let Some(order) = order {
         let name = scope.name();
         why.message =
@@ -100,20 +105,25 @@ fn find_obstacle(
     plan: &Plan,
     record: &Record,
 
-    clearing: Option<&RestorePlan>,
+    restore: Option<&RestorePlan>,
 ) -> Result<Option<Problem>, Problem> {
+    // An order concerns all actions. Any other restore concerns only the containers that it
+    // removes.
     let concerns = |action: &&Action| {
-        record.is_rehearsal() || clearing.is_some_and(|it| it.removed.contains(&action.key()))
+        record.is_rehearsal() || restore.is_some_and(|it| it.removed.contains(&action.key()))
     };
     let unmoved = blocked::expected_unmoved(scope, plan)?;
     let blocked = blocked::find(plan, &blocked::obstacles(plan, &unmoved), &[]);
+    // In a rehearsal, `record` has the old release as if it were current. The record from before
+    // the order has the release that really runs.
     let before = record.before_order(OrderStage::Open);
-    let stays = |key| {
+    let is_unchanged = |key| {
         before.service(&key).zip(record.service(&key)).is_some_and(|(now, then)| now.runs_as(then))
     };
-    // A missing container that is the same in both releases does not block the rollback of the others.
+    // A missing container that is the same in both releases does not block the rollback of the
+    // others.
     let needed = plan.actions.iter().filter(concerns).filter(|it| {
-        it.step == Step::Recreate || it.makes() && (clearing.is_some() || !stays(it.key()))
+        it.step == Step::Recreate || it.makes() && (restore.is_some() || !is_unchanged(it.key()))
     });
     // Report a root cause if there is one, not an action that only waits for another.
     let first = needed
@@ -129,7 +139,7 @@ fn find_obstacle(
         let resolution = "check the other hosts";
         return Ok(Some(Problem::new(Trouble::Refused, Cause::NotReached, message, resolution)));
     }
-    clearing.map_or(Ok(None), |clearing| clearing.obstacle(scope, plan, record))
+    restore.map_or(Ok(None), |restore| restore.obstacle(scope, plan, record))
 }
 
 impl RestorePlan {
@@ -142,28 +152,33 @@ impl RestorePlan {
         if record.data.due.is_empty() {
             return Ok(None);
         }
+        // `members` describes the compose services of this service, and the data that they write.
         let (members, observation) = (plan.members(scope)?, &plan.observation);
         let places: BTreeSet<PathBuf> = due(record).map(|copy| copy.place.clone()).collect();
         let ties = members.ties(&places)?;
         let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
         let users = Users::of(members.engine, &paths, |key| members.keys.contains(key))?;
-        // A client that only the later version has must stop too, and only the snapshot's list of
-        // writers names it.
+        // The owners of the data stop, together with their clients. So does a client that only the
+        // later version has, which only the snapshot's list of writers names.
         let mut tied = ties.circle(&ties.owners(&places)).members;
         tied.extend(due(record).flat_map(|copy| &copy.writers).map(|(key, _)| key.clone()));
         tied.retain(|key| members.keys.contains(key));
+        // Of those, a container is removed if it is not of the release, and is being rolled back or
+        // belongs to a change that is not verified (an attempt).
         let of_other_version = observation.containers.iter().filter(|it| {
             let key = it.key();
             tied.contains(&key)
                 && !is_of_release(record, it)
                 && (plan.target.restores(&key) || record.attempt(&key).is_some())
         });
-        // A one-shot that has completed does not start by itself, and must not run twice.
-        let lasting = users.own.iter().filter(|it| {
+        // The containers that mount the data are removed too, except for one-shots. One that has
+        // completed does not start by itself, and must not run twice.
+        let long_running = users.own.iter().filter(|it| {
             !observation.is_completed(&it.key()) && !ties.has_role(&it.key(), Role::Job)
         });
+        // A sidecar shares a namespace of a removed container, and would lose it.
         let mut removed =
-            ties.with_sidecars(&lasting.chain(of_other_version).map(Container::key).collect());
+            ties.with_sidecars(&long_running.chain(of_other_version).map(Container::key).collect());
         removed.retain(|key| observation.containers.iter().any(|it| it.belongs_to(key)));
         let stopping = plan.to_stop(scope, &ties, &(&tied | &removed));
         Ok(Some(RestorePlan { ties, places, tied, users, removed, stopping }))
@@ -195,6 +210,7 @@ impl RestorePlan {
         let refuse = |why: String, resolution: &str| {
             Ok(Some(Problem::engine(Cause::RestoreFailed, why, resolution)))
         };
+        // Each snapshot that is due must still be there.
         let present: Vec<_> = due(record).filter_map(DataCopy::choice).collect();
         if let Some((lost, _)) =
             record.data.due.clone().into_iter().find(|it| !present.contains(it))
@@ -207,6 +223,7 @@ impl RestorePlan {
         if let Err((why, resolution)) = check_users(scope.service, &self.users) {
             return refuse(why, resolution);
         }
+        // A one-shot of the release that is still running is not interrupted.
         let is_job =
             |it: &&Container| self.ties.has_role(&it.key(), Role::Job) && is_of_release(record, it);
         if let Some(job) = self.stopping.iter().find(is_job) {
@@ -221,11 +238,15 @@ impl RestorePlan {
         {
             return refuse(format!("{} has run since the snapshot", client.compose_service), "");
         }
+        // If renew has begun the restore by itself, a reason to leave the data may have come up
+        // since, such as a pause of the service.
         if record.order.is_none()
             && let Some(why) = data_rollback::late_reason(scope, plan, record, taken)?
         {
             return refuse(why.to_string(), "");
         }
+        // Each removed container must be able to come back. That takes its recorded definition, its
+        // old image, and the usual checks of ports, networks and paths.
         let mut actions = self.actions(plan, record);
         for action in actions.iter().filter(|it| it.makes() && self.removed.contains(&it.key())) {
             let (name, Some(past)) = (&action.compose_service, record.service(&action.key()))

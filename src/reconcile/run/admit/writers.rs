@@ -19,6 +19,9 @@
 //! Mounts alone do not show if a writer has taken data over or has always shared it. So before a
 //! compose service gets new data, `note_arrivals` stores who else writes that data. This module
 //! changes no container.
+//!
+//! An action `makes()` if it creates containers. They come from the effective stacks: those of git
+//! (`target.stacks`), with the old release in place of each compose service that has to wait.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +47,7 @@ use crate::state::runs::compared::{Compared, Position, remove_orphan};
 use crate::state::{ServiceLock, StoredKey};
 use crate::sys::sha256::sha256;
 
-/// Blocks the `actions` that would bring a second writer, assuming that the containers `leaving` give way.
+/// Blocks the `actions` that would add a second writer. The containers in `leaving` count as gone.
 pub fn blocked(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -59,10 +62,9 @@ pub fn blocked(
     Ok(blocked)
 }
 
-/// Adds a `Source::Writer` veto for each wait for a writer that only a person can end, as when the
-/// writer's change is refused. That veto is shown in preference to the preflight's, and tells the
-/// wait from one that a later run ends by itself. `foreseen` previews the actions of another
-/// service.
+/// Adds a `Source::Writer` veto for each wait that only a person can end, as when the writer's
+/// change is refused. That veto is shown in preference to the preflight's. It sets the wait apart
+/// from one that a later run ends by itself. `foreseen` previews the actions of another service.
 pub fn veto_waits_for_person(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -70,12 +72,14 @@ pub fn veto_waits_for_person(
     foreseen: impl Fn(&Service) -> Vec<Action>,
 ) -> Result<(), Problem> {
     let vetoed = plan.vetoes.services_of(Source::Preflight);
+    // `NotReached` marks an action that only waits for something else.
     let is_waiting =
         |key: &ServiceKey| vetoed.get(key).is_some_and(|it| it.cause == Cause::NotReached);
+    // If another service is previewing this one, no further preview begins.
     if scope.cx.previews_partner.get() || !vetoed.keys().any(is_waiting) {
         return Ok(());
     }
-    let (actions, mut lasting) = (&plan.remaining(tried), Blocked::new());
+    let (actions, mut for_person) = (&plan.remaining(tried), Blocked::new());
     for wait in (Search { scope, plan, actions, leaving: &[] }).waits()? {
         let owner = wait.owner.as_ref().and_then(|name| scope.cx.config.service(name));
         let theirs = match owner {
@@ -84,10 +88,10 @@ pub fn veto_waits_for_person(
         };
         if is_waiting(&wait.taker) && wait.needs_person(scope.cx, &theirs) {
             let problem = wait.problem(scope, wait.way_out(scope, &theirs));
-            lasting.entry(wait.taker).or_insert(problem);
+            for_person.entry(wait.taker).or_insert(problem);
         }
     }
-    plan.vetoes.add_services(Source::Writer, lasting);
+    plan.vetoes.add_services(Source::Writer, for_person);
     Ok(())
 }
 
@@ -101,6 +105,7 @@ pub fn note_arrivals(
 ) -> Result<(), Problem> {
     let (cx, mut all) = (scope.cx, Vec::new());
     for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
+        // A container that is created from its old release has no arrival.
         let in_git = declared(&plan.target.stacks.list, &key);
         let Some((stack, definition)) = in_git.filter(|_| plan.target.follows_git(&key)) else {
             continue;
@@ -207,6 +212,7 @@ impl Wait {
             action.reason == Reason::Refused && action.gist != Gist::Obstacle(QUORUM.to_owned())
         };
         match action.reason {
+            // The writer is about to be replaced, removed or signalled.
             _ if action.step != Step::Nothing && action.step != Step::Start => false,
             Reason::Refused => needs_consent(action),
             Reason::Blocked | Reason::Paused | Reason::Unverified => false,
@@ -265,13 +271,16 @@ impl Search<'_> {
             else {
                 continue;
             };
-            let made = (stack.model(), definition);
-            let mut data = writers::unmounted(&taker, made, observation);
+            let new_version = (stack.model(), definition);
+            // Of the data that the taker does not mount yet, it is a newcomer on the part that its
+            // release lacks too, provided that it is created from git.
+            let mut data = writers::unmounted(&taker, new_version, observation);
             if target.follows_git(&taker) {
-                let new = writers::new_to(&taker, made, observation);
+                let new = writers::new_to(&taker, new_version, observation);
                 data.retain(|place| !new.contains(place));
                 waits.extend(self.of_newcomer(&taker, &new)?);
             }
+            // On the rest it is a returner if git declares that data, and else an old release.
             let (in_git, dropped): (Vec<_>, Vec<_>) =
                 data.into_iter().partition(|place| has_data(&target.stacks.list, &taker, place));
             waits.extend(self.of_returner(&taker, &in_git)?);
@@ -332,12 +341,14 @@ impl Search<'_> {
         let Plan { target, observation, .. } = self.plan;
         for writer in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
             let past = observation.record.service(&writer).filter(|_| writer != *taker);
-            let is_kept = |theirs: &Data| {
+            let keeps_taken_data = |theirs: &Data| {
                 data.iter().any(|place| place.overlaps(theirs))
                     && has_data(&target.effective_stacks().list, &writer, theirs)
                     && self.has_taken_over((&writer, theirs), (taker, data))
             };
-            if let Some(data) = past.into_iter().flat_map(writers::written_in).find(is_kept) {
+            if let Some(data) =
+                past.into_iter().flat_map(writers::written_in).find(keeps_taken_data)
+            {
                 let owner = Some(self.scope.name().to_owned());
                 waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
             }
@@ -345,9 +356,9 @@ impl Search<'_> {
         Ok(waits)
     }
 
-    /// Returns true if `writer` has taken `data` over from `former`, which mounts `places`: the
-    /// writer has an arrival on the data, and neither of the two has arrived beside the other. A
-    /// takeover is assumed if the arrivals cannot be read.
+    /// Returns true if `writer` has taken `data` over from `former`, which mounts `places`. That
+    /// takes a stored arrival of the writer on the data. If the arrival of either one names the
+    /// other, they share the data instead. If the arrivals cannot be read, a takeover is assumed.
     fn has_taken_over(
         &self,
         (writer, data): (&ServiceKey, &Data),
@@ -372,13 +383,14 @@ impl Search<'_> {
         taker: &ServiceKey,
         data: &[Data],
     ) -> Result<Vec<(Container, Data)>, Problem> {
-        let (cx, made) = (self.scope.cx, &self.plan.target.effective_stacks().list);
+        let (cx, effective) = (self.scope.cx, &self.plan.target.effective_stacks().list);
+        // A container lets go if it is removed, or replaced by one without the data.
         let lets_go = |container: &Container, data: &Data| {
             self.actions.iter().filter(|it| it.belongs_to(&container.key())).any(|action| {
                 let is_replaced = action.step == Step::Recreate
                     || action.makes() && action.image.running.is_none();
                 action.step == Step::Remove && action.containers.contains(&container.id.0)
-                    || is_replaced && !has_data(made, &container.key(), data)
+                    || is_replaced && !has_data(effective, &container.key(), data)
             })
         };
         let mut found = writers::of((cx.clients, &cx.state), data)?;
@@ -398,9 +410,12 @@ impl Search<'_> {
     fn deployer_of(&self, container: &Container) -> Result<Option<Option<String>>, Problem> {
         let (cx, key) = (self.scope.cx, container.key());
         let is_over = matches!(container.state, State::Exited | State::Created | State::Dead);
+        // `left_running` lists the containers that services left behind when they were removed.
         let mut is_left_running = left_running::load(&cx.state).values().any(|left| {
             left.projects.get(&key.project).is_some_and(|names| names.contains(&key.service))
         });
+        // Search the records (state files) of all services, this one first. A compose service may
+        // be there as deployed, as an orphan, or as an attempt (a change that is not verified).
         let others = cx.state.recorded().into_iter().filter(|name| name != self.scope.name());
         for name in [self.scope.name().to_owned()].into_iter().chain(others) {
             let record = match name == self.scope.name() {
@@ -418,6 +433,7 @@ impl Search<'_> {
                 is_left_running = true;
             }
         }
+        // No configured service has a record of it, but this plan may list it as an orphan.
         let mut own = self.plan.actions.iter();
         if !is_over && own.any(|it| it.belongs_to(&key) && it.reason == Reason::Orphan) {
             return Ok(Some(Some(self.scope.name().to_owned())));

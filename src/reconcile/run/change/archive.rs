@@ -7,6 +7,7 @@ use crate::state::{Probation, Record, releases};
 
 /// Archives the current release, unless it was never verified.
 pub fn add(scope: RunScope<'_>, record: &LockedRecord<'_>) -> Result<(), Problem> {
+    // A probation is the time in which later runs still check a new release.
     let unverified = active_probation(scope, record).is_some_and(|probation| probation.unverified);
     if !record.is_release() || unverified {
         return Ok(());

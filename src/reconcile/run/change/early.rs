@@ -27,9 +27,12 @@ pub fn starts(
     plan: &Plan,
     record: &Record,
 ) -> Result<Option<Applying>, Problem> {
+    // A `renew rollback` or a restore of data is pending. Nothing may start before its checks.
     if record.awaits_way_back() {
         return Ok(None);
     }
+    // Begin with the starts that need no pull. One that has to create a container (`makes`) must
+    // not mount a file that is still at another commit (`unmoved`).
     let unmoved = plan.target.unmoved(scope)?;
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, &unmoved, plan.target.effective());
@@ -45,13 +48,17 @@ pub fn starts(
             }
         }
     }
+    // Leave out what needs a snapshot first, and what stays down because its data may be restored.
     let after_snapshot = snapshot_need::due(scope, plan, &early);
     early.retain(|action| {
         !after_snapshot.contains(&action.key()) && !restarts::is_held(record, action)
     });
+    // With a lease, hosts take turns, and this host does not have its turn yet. So only containers
+    // of the current release start.
     if scope.service.lease.is_some() {
         early.retain(|action| !lease::concerns_fleet(plan, record, action));
     }
+    // Leave out what a check rules out, and what has failed lately and still waits for its retry.
     let impossible = preflight::impossible(scope, plan, &early, &[])?;
     let blocked = impossible.into_keys().collect();
     let delayed = backoff::delayed_services(scope, plan, record, &early, &blocked);

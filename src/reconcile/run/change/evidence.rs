@@ -40,6 +40,7 @@ pub fn collect_from_leaving(
         return;
     }
     let observation = &plan.observation;
+    // A container in a crash loop may be running at this very moment.
     let loops = observation.looping(scope.cx.clients, scope.service).unwrap_or_default();
     let is_failing = |container: &Container| {
         let fact = observation.observed.containers.iter().find(|fact| fact.id == container.id.0);
@@ -49,6 +50,8 @@ pub fn collect_from_leaving(
     let mut failed = Vec::new();
     for action in leaving {
         let key = action.key();
+        // A compose service has failed if it is replaced for being unhealthy, if its new version
+        // waits after a failure, or if one of its containers is failing.
         if action.reason == Reason::Unhealthy
             || matches!(plan.target.waits().get(&key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
             || observation.containers_of(&key).any(is_failing)

@@ -5,6 +5,10 @@
 //! join the successor. So the networks are stored in the record (the service's state file) before
 //! the change, and forgotten once the successor has run. From then on the successor shows them, and
 //! a network that somebody disconnects stays away.
+//!
+//! Each entry has an heir. `Heir::Successor` means that the next container joins the network. If
+//! git has declared that network or set `network_mode` meanwhile, the entry becomes
+//! `Heir::Rollback`: only a container that a rollback creates joins it.
 
 use crate::decide::plan::{Action, ServiceKey};
 use crate::docker::engine::{Container, State};
@@ -28,6 +32,7 @@ pub fn remember(
 ) -> Result<(), Problem> {
     let engine = scope.cx.clients.engine()?;
     for key in keys {
+        // What a container shows now replaces the older entries about it.
         for container in plan.observation.containers_of(&key) {
             known.retain(|old| old.container != container.id.0);
             for extra in find(engine, &plan.observation.record, container)? {
@@ -86,22 +91,25 @@ fn try_settle(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let stacks = plan.target.effective_stacks();
-    let mut kept = Vec::new();
+    let mut still_pending = Vec::new();
     for extra in &new.pending.networks {
         let present = plan.observation.containers.iter().find(|it| is_for(extra, it));
+        // No container of this replica has run yet. The entry stays if that replica is still
+        // wanted.
         let Some(successor) = present.filter(|it| it.state != State::Created) else {
             let wanted = plan.target.effective().service(&extra.key);
             if wanted.is_some_and(|it| extra.replica <= Some(it.replicas)) {
-                kept.push(extra.clone());
+                still_pending.push(extra.clone());
             }
             continue;
         };
+        // The container was not replaced after all, and still shows the network itself.
         if successor.id.0 == extra.container {
             continue;
         }
         // Git has declared the network or set `network_mode`, so only a rollback needs the entry.
         if Fate::by_git(extra, stacks).is_some() {
-            kept.push(ExtraNetwork { heir: Heir::Rollback, ..extra.clone() });
+            still_pending.push(ExtraNetwork { heir: Heir::Rollback, ..extra.clone() });
         }
         if extra.heir == Heir::Successor
             && let Some(loss) = lost_by(scope, plan, extra, successor)?
@@ -113,11 +121,12 @@ fn try_settle(
             report.warn(loss);
         }
     }
-    new.pending.networks = kept;
+    new.pending.networks = still_pending;
     Ok(())
 }
 
-/// Returns a warning if a successor lacks the extra network or its fixed address.
+/// Returns a warning if a successor lacks the extra network or its fixed address. The `Fate` says
+/// what should have become of the network, and so gives the reason.
 fn lost_by(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -6,6 +6,11 @@
 //! change of `web`, and stays while that change waits. If `web` is rolled back, the file moves back
 //! to the commit of its release. The same goes for the compose files, since `docker compose up -d`
 //! by hand reads them.
+//!
+//! Two kinds of files are told apart. Mounted files are read by containers. Stack files define a
+//! stack, as `compose.yml` does. A file is "unmoved" while the working tree does not have it as the
+//! target does. `Moving` says which files may move forward: none, or all but those of the compose
+//! services that wait or are only observed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,19 +47,23 @@ pub fn move_for(
     {
         log::debug!("{problem}");
     }
-    let mut due = target.unmoved(scope)?.0;
+    // First move forward. If a veto holds the mounted files back, the stack files that follow git
+    // whatever waits (`following`) may still move.
+    let mut to_move = target.unmoved(scope)?.0;
     let mut forward = Ok(());
     if vetoes.files_may_move() {
-        due.retain(|path| moving.includes(path));
-        forward = move_forward(scope, target, moving, &due);
+        to_move.retain(|path| moving.includes(path));
+        forward = move_forward(scope, target, moving, &to_move);
     } else if vetoes.stack_files_may_move() {
-        let mut staying = due.clone();
+        let mut staying = to_move.clone();
         staying.retain(|path| !covers(&stack_files.following, path));
-        if staying != due {
-            forward = move_forward(scope, target, &Moving::AllBut(staying), &due);
+        if staying != to_move {
+            forward = move_forward(scope, target, &Moving::AllBut(staying), &to_move);
         }
     }
+    // Other services get a run if they use a file with which this one has just failed or recovered.
     shared_files::tell_others(scope, record);
+    // Then move back the files that have to match the release instead of the target.
     let back = move_back(scope, target, record, moving, stack_files)
         .and_then(|()| move_stacks_back(scope, target, record, stack_files, &hotfixed))
         .and_then(|()| repair_waiting(scope, target, observation));
@@ -65,9 +74,11 @@ pub fn move_for(
     target.unmoved(scope)
 }
 
-/// Moves files to the target. Another service gets one more run if it uses a moved file and has
-/// kept that file back or has a change waiting, so that it can warn of what compose by hand would
-/// start.
+/// Moves files to the target. `due` has the files that differ from it beforehand.
+///
+/// Another service may use a moved file too. If it has kept that file back, or has a change
+/// waiting, compose by hand would then start something else than it runs. So it gets one more run,
+/// which warns of that.
 fn move_forward(
     scope: RunScope<'_>,
     target: &Target,
@@ -102,8 +113,9 @@ fn move_back(
     target: &Target,
     record: &Record,
     moving: &Moving,
-    kept: &KeptFiles,
+    kept_files: &KeptFiles,
 ) -> Result<(), Problem> {
+    // Without a fallback, every compose service follows git, and nothing goes back.
     if target.fallback.is_none() {
         return Ok(());
     }
@@ -112,6 +124,8 @@ fn move_back(
         Moving::AllBut(_) => files_of_followers(target),
         Moving::Nothing => BTreeSet::new(),
     };
+    // Collect the files that either version mounts, under the commit that they return to. A compose
+    // service may have its files from another commit than the rest of its release.
     let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     let mut mounted = BTreeSet::new();
     for key in target.decision.going_back() {
@@ -122,15 +136,20 @@ fn move_back(
             commit = recorded.files_commit(commit);
         }
         if let Some(desired) = target.desired.service(key) {
-            files.extend(desired.files.keys().filter(|it| !kept.following.contains(*it)).cloned());
+            files.extend(
+                desired.files.keys().filter(|it| !kept_files.following.contains(*it)).cloned(),
+            );
         }
         by_commit.entry(commit).or_default().extend(&files - &shared);
         mounted.extend(files);
     }
+    // If nothing moves forward, the other files of the release go back too.
     if *moving == Moving::Nothing && !by_commit.is_empty() {
-        let mut others = &(&record.paths - &mounted) - &kept.following;
+        let mut others = &(&record.paths - &mounted) - &kept_files.following;
         for stack in &target.stacks.list {
-            // A compose service that has gone ahead needs newer files than the record's commit has.
+            // If a compose service has gone ahead of the others, its stack needs newer files than
+            // the record's commit has. So the files that define this stack are left alone, and so
+            // are the paths that the target no longer uses.
             if stack_files::recorded(stack, record)
                 .is_some_and(|files| files.commit != record.commit)
             {
@@ -155,19 +174,20 @@ fn move_stacks_back(
     scope: RunScope<'_>,
     target: &Target,
     record: &Record,
-    kept: &KeptFiles,
+    kept_files: &KeptFiles,
     hotfixed: &Keys,
 ) -> Result<(), Problem> {
-    for StackFiles { commit, paths, declares, .. } in kept.staying() {
+    for StackFiles { commit, paths, declares, .. } in kept_files.staying() {
         let unmoved = target.unmoved(scope)?;
-        // The kept files must declare the images of the release. Files that are older than the
+        // The kept files must declare the images of the release, or what the record knows the
+        // working tree to declare for a waiting change (`in_tree`). Files that are older than the
         // release would be no better than the target's.
         let declares_release = declares.iter().flatten().all(|declared| {
-            let is_known = record
+            let is_recorded_in_tree = record
                 .pending
                 .of(&declared.key)
                 .is_some_and(|change| change.in_tree.as_ref() == Some(declared));
-            is_known
+            is_recorded_in_tree
                 || record.service(&declared.key).is_some_and(|past| past.image == declared.image)
         });
         let is_at_target = paths.iter().any(|path| !unmoved.touches(path));

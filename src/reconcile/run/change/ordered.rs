@@ -38,6 +38,7 @@ use crate::state::{
 /// # Errors
 /// Fails if the history cannot be read.
 pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem> {
+    // A run that another run has started, as for an automatic rollback, leaves the order alone.
     let open = record.order.clone().filter(|it| it.stage == OrderStage::Open && !scope.is_inner());
     let Some(order) = open else { return Ok(()) };
     let (state, before) = (&scope.cx.state, Standing::of(record));
@@ -48,10 +49,15 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     let signals = |name: &str| {
         matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))
     };
+    // The earlier release may have been deployed from another directory. Note which compose
+    // services have left that directory since, because some of their mounts may have to point there
+    // again.
     let mut moved_over = Vec::from_iter(release.services().map(|(key, _)| key));
     moved_over.retain(|key| record.has_moved_over(key));
     record.data.due.extend(order.copies.clone());
     record.settings.released = release.settings;
+    // The earlier release becomes the current one. The probation, the unverified changes and the
+    // retry delays of the version that it replaces are dropped; only the delays for images stay.
     *record = Record {
         projects: restored_projects(&record.projects, &release.projects, scope.top(), signals),
         commit: release.commit,
@@ -67,7 +73,9 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
         ..std::mem::take(record)
     };
     moved_over.iter().for_each(|key| record.keep_old_places(key));
+    // If a person has moved data since that release, its mounts point to where the data is now.
     moves::follow(record, |_| true);
+    // The present images become previous ones. None drops off the list, since the order may fail.
     record.images.supersede(&before.projects, &record.projects, usize::MAX);
     record.order = Some(RollbackOrder { stage: OrderStage::Rehearsed(before), ..order });
     Ok(())
@@ -109,12 +117,14 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
     let Some(RollbackOrder { stage: OrderStage::Begun(before), copies, .. }) = &record.order else {
         return false;
     };
+    // The order has changed nothing: it restores no data, and its release is what ran anyway.
     if copies.is_empty() && before.projects == record.projects && before.attempts.is_empty() {
         return false;
     }
     let services = record.services().map(|(key, _)| key).collect();
     let mut undone =
         record.before_order(OrderStage::Undoing { failure: failure.message.clone(), services });
+    // After a restore, the folders of the ordered snapshots hold the data that was replaced.
     let replaced = record.data.copies.iter().filter(|copy| copies.contains_key(&copy.path));
     // The data goes back only if the restore is recent. After a kill of renew, people may have
     // written to the restored data for a long time.
@@ -137,6 +147,8 @@ pub fn undo(scope: RunScope<'_>, plan: &Plan, record: &mut Record, failure: &Pro
 /// Ends an order that has been carried out. A version that has just proved good in it leaves the
 /// quarantine (the list of failed versions that are not tried again).
 pub fn settle(applied: &Applied, new: &mut Record) {
+    // The order stays if it has not begun, or if the next run still has to judge one of its
+    // changes.
     if new.order.take_if(|it| it.stage != OrderStage::Open && applied.open.is_empty()).is_none() {
         return;
     }
@@ -144,9 +156,11 @@ pub fn settle(applied: &Applied, new: &mut Record) {
     for (project, services) in &mut new.quarantine {
         services.retain(|name, entries| {
             let key = ServiceKey::new(project, name);
+            // A one-shot that had completed counts as good if nothing has failed in this run.
             let good = release
                 .service(&key)
                 .filter(|it| applied.is_good(&key) || it.completed && applied.failed().is_empty());
+            // An entry stays if it is about another version, or about a failed removal (`absent`).
             entries
                 .retain(|entry| entry.absent || good.is_none_or(|it| !it.runs_as(&entry.target)));
             !entries.is_empty()
@@ -168,8 +182,9 @@ pub fn report(
     else {
         return;
     };
+    // An error of the run itself is left as it is, and only the outermost run reports.
     let (Ok(outcome), false) = (end, scope.is_inner()) else { return };
-    let now = match report.error.take() {
+    let present_state = match report.error.take() {
         Some(error) => format!("the version before the command is back, but {}", error.message),
         None => format!("release {} runs again", record.release),
     };
@@ -181,7 +196,7 @@ pub fn report(
     let replaced = record.data.copies.iter().find(|copy| {
         copy.choice().is_some_and(|(path, inode)| copies.get(&path).is_some_and(|it| *it != inode))
     });
-    let way_out = match replaced.map(DataCopy::id) {
+    let next_step = match replaced.map(DataCopy::id) {
         Some(id) => format!(
             "the restored data stays, since it may have taken writes; \
              `renew restore {name} --copy {id}` {REPLACES} that from before the command"
@@ -194,10 +209,10 @@ pub fn report(
         ),
         None => "push a fix".to_owned(),
     };
-    let resolution = format!("{way_out}; {}", ask_for_output(name));
+    let resolution = format!("{next_step}; {}", ask_for_output(name));
     report.error = Some(Problem::engine(
         Cause::RollbackFailed,
-        format!("release {release} failed: {failure}; {now}"),
+        format!("release {release} failed: {failure}; {present_state}"),
         resolution,
     ));
     *outcome = Outcome::Failed;
@@ -214,10 +229,13 @@ fn restored_projects(
     signals: impl Fn(&str) -> bool,
 ) -> Projects {
     let mut restored = earlier.clone();
+    // The networks are as they are now, until a run recreates them.
     keep_networks(&mut restored, current);
     for (project, past) in &mut restored {
         for (name, service) in &mut past.services {
             let now = current.get(project).and_then(|now| now.services.get(name));
+            // An entry that an older renew wrote may have gaps. They are filled from a complete
+            // (`whole`) present entry, so that the two can be compared.
             if let Some(now) = now.filter(|now| now.whole) {
                 let ServiceRecord { definition, files, .. } = now;
                 complete(service, PresentService { definition, files, top });
@@ -257,6 +275,7 @@ fn kept_failure(
     key: &ServiceKey,
     goal: ServiceRecord,
 ) -> Option<Quarantine> {
+    // A failure that was left in place has a retry delay, which says what went wrong.
     let problem = &record.delays.find(DelayKey::Service(key))?.failure;
     // An attempt is stored before its container exists, so only the history has the image.
     let (run, action) = *history.actions_on(&key.project, &key.service).first()?;

@@ -42,6 +42,9 @@ pub fn choose(
             }
             Order::StartFirst => {}
         }
+        // A proxy that depends on this compose service with `restart: true` is recreated
+        // afterwards, so requests fail all the same. That gives a warning, unless the configuration
+        // acknowledges it.
         if let Some((stack, _)) =
             declared(&plan.target.stacks.list, key).filter(|_| *order == Order::StartFirst)
             && !scope.cx.config.acknowledges(Some(scope.service), &Cause::RestartsProxy)

@@ -37,16 +37,21 @@ use crate::wait::Resumable;
 pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
+    // `ties` knows who owns and who uses the data. `applied.stopped` is empty unless this run has
+    // stopped containers for a snapshot.
     if let Some((ties, _)) =
         applied.stopped_for_data.as_ref().filter(|_| !applied.stopped.is_empty())
     {
         let is_restart =
             |it: &&Action| it.starts_again() && record.data.stopped.contains(&it.key());
-        let later: Keys =
+        let changing: Keys =
             todo.actions.iter().filter(|it| !is_restart(it)).map(Action::key).collect();
-        let first =
-            todo.actions.iter().map(Action::key).filter(|key| ties.needs(key).is_disjoint(&later));
-        for group in ties.in_order(&first.collect()) {
+        let startable = todo
+            .actions
+            .iter()
+            .map(Action::key)
+            .filter(|key| ties.needs(key).is_disjoint(&changing));
+        for group in ties.in_order(&startable.collect()) {
             let actions = todo.actions.extract_if(.., |it| group.contains(&it.key())).collect();
             phases.push_back(Applying::restart(actions));
         }
@@ -72,7 +77,8 @@ pub fn apply(
     Ok(())
 }
 
-/// Returns true for the start of a client that has to stay down while its data may go back.
+/// Returns true for the start of a client that has to stay down while its data may go back. That is
+/// so while there is a `Fresh` snapshot, which a failure of the present change would restore.
 pub fn is_held(record: &Record, action: &Action) -> bool {
     action.starts_again()
         && record.data.held.contains(&action.key())
@@ -92,14 +98,19 @@ pub fn owed(
     }
     plan.observe_again(scope, record)?;
     let observed = &mut plan.observation.observed;
+    // The victims ran before this run and have exited by themselves, as when they lost their
+    // database.
     let victims = observed.containers.iter().filter(|fact| {
         matches!(fact.state, ContainerState::Exited(_))
             && applied.ran_before.iter().any(|id| id.0 == fact.id)
     });
     let owed = &victims.map(|fact| fact.key()).collect::<Keys>() | &record.data.stopped;
-    // renew has caused these stops, so the containers start whatever `heal` says.
+    // renew has caused these stops, so the containers start whatever `heal` says. Listing them as
+    // `begun` makes the planner treat them as renew's own unfinished work.
     observed.begun.extend(owed.clone());
     let mut actions = plan.target.actions(&plan.observation);
+    // Keep the starts of those containers, and the restarts of containers that have to rejoin the
+    // namespace of a parent. Leave out what has an unverified change, or is blocked by a check.
     actions.retain(|action| {
         let key = action.key();
         action.starts_again()
@@ -107,6 +118,7 @@ pub fn owed(
             && !plan.observation.unproven.contains(&key)
             && !applied.blocked.contains_key(&key)
     });
+    // These starts are judged afresh, so the result of an earlier try in this run is forgotten.
     for action in &mut actions {
         action.explain(Gist::AfterSnapshot, snapshot_need::FOR_SNAPSHOT.to_owned());
         applied.verdicts.remove(&action.key());
@@ -115,8 +127,8 @@ pub fn owed(
     Ok((!actions.is_empty()).then(|| Applying::restart(actions)).into_iter().collect())
 }
 
-/// Starts the containers of the release that a snapshot has stopped, in this run or in a killed one,
-/// and that the change has not reached. Without the snapshot they would run.
+/// Starts the containers of the release that a snapshot has stopped, in this run or in a killed
+/// one, and that the change has not reached. Without the snapshot they would run.
 pub fn start_unreached(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -143,12 +155,16 @@ pub fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
     }
 }
 
-/// Starts the exited containers of the release, dependencies first. Returns false if there are none.
+/// Starts the exited containers of the release, dependencies first. Returns false if there are
+/// none.
 fn start_exited(scope: RunScope<'_>, plan: &Plan, record: &Record, keys: &Keys) -> bool {
+    // A one-shot that has completed is not run again.
     let lasting = keys.iter().filter(|key| record.service(key).is_some_and(|past| !past.completed));
     let own = lasting.flat_map(|key| plan.observation.containers_of(key));
     let mut down: Vec<_> =
         own.filter(|it| it.state == State::Exited && is_of_release(record, it)).collect();
+    // The dependencies are transitive, so a compose service has more of them than any that it
+    // needs.
     down.sort_by_cached_key(|it| plan.target.dependencies_of(&it.key()).len());
     start(scope, plan, down.iter().copied());
     !down.is_empty()
@@ -167,8 +183,8 @@ pub fn start<'c>(
     }
 }
 
-/// Restarts an nginx or HAProxy whose upstream has come back at another address. Containers that are
-/// down together may trade addresses, and these proxies look a name up only once.
+/// Restarts an nginx or HAProxy whose upstream has come back at another address. Containers that
+/// are down together may trade addresses, and these proxies look a name up only once.
 pub fn follow_addresses(scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
     if let Err(problem) = try_follow_addresses(scope, plan, applied) {
         log::warn!("{}: a proxy may keep an old address: {problem}", scope.name());
@@ -180,15 +196,17 @@ fn try_follow_addresses(
     plan: &Plan,
     applied: &mut Applied,
 ) -> Result<(), Problem> {
-    let Some((ties, known)) =
-        applied.stopped_for_data.as_mut().filter(|(_, known)| known.len() > 1)
+    // The stopped containers are noted with the addresses that the proxies know. It takes two of
+    // them to trade addresses.
+    let Some((ties, as_proxies_know)) =
+        applied.stopped_for_data.as_mut().filter(|(_, as_proxies_know)| as_proxies_know.len() > 1)
     else {
         return Ok(());
     };
     let engine = scope.cx.clients.engine()?;
     let mut running = engine.all_compose_containers()?;
     running.retain(|container| container.state == State::Running);
-    let now = |old: &Container| {
+    let running_for = |old: &Container| {
         running.iter().find(|it| (it.key(), it.number) == (old.key(), old.number))
     };
     let keeps_addresses = |key: &ServiceKey| {
@@ -200,14 +218,15 @@ fn try_follow_addresses(
     let mut followed = Keys::new();
     for proxy in running.iter().filter(|it| keeps_addresses(&it.key())) {
         let upstreams = ties.calls(&proxy.key());
-        let before = known.iter().filter(|old| upstreams.contains(&old.key()));
+        let before = as_proxies_know.iter().filter(|old| upstreams.contains(&old.key()));
         // nginx does not start while one of its upstreams is down, so the restart waits for all.
-        let Some(pairs) = before.map(|old| Some((old, now(old)?))).collect::<Option<Vec<_>>>()
+        let Some(old_and_new) =
+            before.map(|old| Some((old, running_for(old)?))).collect::<Option<Vec<_>>>()
         else {
             continue;
         };
         for (_, moved) in
-            pairs.into_iter().filter(|(old, new)| !old.addresses().eq(new.addresses()))
+            old_and_new.into_iter().filter(|(old, new)| !old.addresses().eq(new.addresses()))
         {
             let started = engine.inspect(&moved.id)?.and_then(|seen| seen.started_at);
             // `restart::dependent` adds a second because it expects a time in whole seconds. This
@@ -223,8 +242,8 @@ fn try_follow_addresses(
     }
     // The proxies know the present addresses of these upstreams, so the next call compares with
     // those.
-    for old in known.iter_mut().filter(|old| followed.contains(&old.key())) {
-        *old = now(old).unwrap_or(old).clone();
+    for old in as_proxies_know.iter_mut().filter(|old| followed.contains(&old.key())) {
+        *old = running_for(old).unwrap_or(old).clone();
     }
     Ok(())
 }

@@ -36,6 +36,7 @@ pub fn without_data(
     record: &mut LockedRecord<'_>,
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
+    // No order and no restore is pending.
     if !record.awaits_way_back() {
         return Ok(());
     }
@@ -50,20 +51,24 @@ pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &
     if !scope.is_rollback() && !record.awaits_way_back() {
         return;
     }
+    // A container goes if it is not of the release, and an order or a quarantine undoes its
+    // version.
     let (staying, going): (Vec<_>, Vec<_>) = plan.observation.containers.iter().partition(|it| {
         let is_undone = record.order.is_some() || record.last_quarantine(&it.key()).is_some();
         is_of_release(record, it) || !is_undone
     });
-    let mut old = Vec::from_iter(staying.into_iter().flat_map(mounted_by));
-    old.extend(record.services().flat_map(|(_, it)| written_at(&it.definition)).map(|(_, it)| it));
+    let mut old_data = Vec::from_iter(staying.into_iter().flat_map(mounted_by));
+    old_data
+        .extend(record.services().flat_map(|(_, it)| written_at(&it.definition)).map(|(_, it)| it));
     let mut new = Places::new();
     for container in going {
         for data in written_by(container) {
             new.entry(data).or_default().insert(container.key());
         }
     }
+    // Leave out what the old version has too, anonymous volumes, and paths that the host uses.
     new.retain(|data, keys| {
-        candidates::unfit(data, keys).is_none() && !old.iter().any(|it| it.contains(data))
+        candidates::unfit(data, keys).is_none() && !old_data.iter().any(|it| it.contains(data))
     });
     // An error is ignored here, because a note must not fail a rollback.
     for data in candidates::only_data(scope.cx, new.clone()).unwrap_or(new).keys() {
@@ -76,7 +81,7 @@ pub fn note_new_data(scope: RunScope<'_>, plan: &Plan, record: &Record, notes: &
     }
 }
 
-/// Handles a way back that has failed its checks. An order stays open for a later run, and an
+/// Handles a rollback that has failed its checks. An order stays open for a later run, and an
 /// automatic rollback goes on without restoring data.
 pub fn call_off(record: &mut Record) {
     match record.is_rehearsal() {
@@ -87,7 +92,7 @@ pub fn call_off(record: &mut Record) {
 
 /// Stores what is about to happen, stops clients and owners, and exchanges the data.
 pub fn with_data(
-    clearing: RestorePlan,
+    restore_plan: RestorePlan,
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
@@ -95,19 +100,31 @@ pub fn with_data(
 ) -> Result<(), Problem> {
     let cx = scope.cx;
     report.notes.extend(begin_change(scope, record)?);
+    // The restored data may contain the git server of this very repository. The tip of the branch
+    // is noted, so that later runs notice if the restore has set the branch back.
     if let Some(tip) = position(cx.config, cx.git).ok().and_then(|it| it.upstream) {
         commits::note_restore(&cx.state, &tip.id, scope.name())?;
     }
-    let mut begun = record.clone();
-    enter_copies(&clearing, &plan.members(scope)?, &mut begun);
-    enter_containers(&clearing, plan, &mut begun);
-    extra_networks::remember(scope, plan, clearing.removed.clone(), &mut begun.pending.networks)?;
-    ordered::begin(scope, plan, record, begun)?;
+    let mut new_record = record.clone();
+    enter_copies(&restore_plan, &plan.members(scope)?, &mut new_record);
+    enter_containers(&restore_plan, plan, &mut new_record);
+    extra_networks::remember(
+        scope,
+        plan,
+        restore_plan.removed.clone(),
+        &mut new_record.pending.networks,
+    )?;
+    ordered::begin(scope, plan, record, new_record)?;
 
-    let RestorePlan { ties, places, stopping, .. } = clearing;
-    let own = stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
-    let kills = vacate::stop(cx.clients, record, &stopping, &(&ties.owners(&places) & &own))?;
+    let RestorePlan { ties, places, stopping, .. } = restore_plan;
+    // The owners that run the release get extra time to stop. A container that has to be killed
+    // gives a warning.
+    let of_release =
+        stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
+    let kills =
+        vacate::stop(cx.clients, record, &stopping, &(&ties.owners(&places) & &of_release))?;
     kills.into_iter().for_each(|it| report.warn(it));
+    // This exchanges the data with the snapshot, by the same path as in the run after a kill.
     data_record::resume(scope, record)?;
     let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
     for Container { name, .. } in Users::running_in(cx.clients.engine()?, &paths)? {
@@ -134,6 +151,7 @@ fn enter_copies(
 ) {
     let before = record.before_order(OrderStage::Open);
     let chosen = std::mem::take(&mut record.data.due);
+    // A `Fresh` snapshot is restored if the present change fails, and a `Kept` one only on request.
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
     for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
         // After the exchange, the folder of the snapshot holds the present data, which the present
@@ -145,21 +163,26 @@ fn enter_copies(
     }
 }
 
-/// Notes the compose services that stop or lose their containers, so that they come back after a kill.
-fn enter_containers(clearing: &RestorePlan, plan: &Plan, record: &mut Record) {
-    let RestorePlan { tied, removed, stopping, .. } = clearing;
+/// Notes the compose services that stop or lose their containers, so that they come back after a
+/// kill.
+fn enter_containers(restore_plan: &RestorePlan, plan: &Plan, record: &mut Record) {
+    let RestorePlan { tied, removed, stopping, .. } = restore_plan;
     // A container that a person had stopped comes back only if `heal` says so.
-    let rests = |it: &Container| it.state == State::Exited && is_of_release(record, it);
+    let was_stopped_before =
+        |it: &Container| it.state == State::Exited && is_of_release(record, it);
     let all = plan.observation.containers.iter();
-    let returning = all.filter(|it| removed.contains(&it.key()) && !rests(it)).chain(stopping);
+    let returning =
+        all.filter(|it| removed.contains(&it.key()) && !was_stopped_before(it)).chain(stopping);
     let returning = Vec::from_iter(returning.map(Container::key));
     record.data.stopped.extend(returning);
     record.data.removed.extend(removed.clone());
+    // The containers of these attempts are about to go, so no later run has to verify them.
     for key in removed {
         record.attempts.get_mut(&key.project).and_then(|all| all.remove(&key.service));
     }
     record.attempts.retain(|_, all| !all.is_empty());
-    // A failed version must not go forward again: it would migrate the restored data, without a snapshot.
+    // renew may return to a failed version if the old one fails too (`forward`). That is ruled out
+    // for the owners and clients, because it would migrate the restored data without a snapshot.
     for key in tied {
         let entries =
             record.quarantine.get_mut(&key.project).and_then(|all| all.get_mut(&key.service));

@@ -45,8 +45,8 @@ pub struct Snapshotting {
 }
 
 impl Snapshotting {
-    /// Takes the snapshot if one is due. If that fails, the containers start again, and the changes that
-    /// needed it are blocked.
+    /// Takes the snapshot if one is due. If that fails, the containers start again, and the changes
+    /// that needed it are blocked.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or git cannot compare the files.
@@ -62,6 +62,7 @@ impl Snapshotting {
             Err(Halt::Failed(problem)) if !self.changes.is_empty() => problem,
             result => return result,
         };
+        // The snapshot has failed. No data can go back, so no client has to stay down for that.
         self.copying = None;
         record.data.held.clear();
         if problem.trouble == Trouble::Interrupted {
@@ -74,6 +75,8 @@ impl Snapshotting {
             report.warn(without_snapshot(problem));
             return Ok(());
         }
+        // Block the changes that needed it. If a check has forbidden all stops, that check is the
+        // cause.
         let source = plan.vetoes.on_stops().map_or(Source::Snapshot, |(source, _)| source);
         let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
         plan.vetoes.add_services(source, changes.into_map());
@@ -92,6 +95,7 @@ impl Snapshotting {
         report: &mut ServiceReport,
     ) -> Resumable<()> {
         if self.copying.is_none() && plan.snapshot.is_wanted {
+            // Only the actions that are expected to pass the checks count.
             let actions = blocked::expected(scope, plan, &applied.tried)?;
             self.changes = due(scope, plan, &actions);
             if self.changes.is_empty() {
@@ -106,6 +110,7 @@ impl Snapshotting {
                 let why = format!("the job {} has just begun", job.name);
                 return Err(impossible(why, "the next run waits for it").into());
             }
+            // A check that forbids all stops forbids those for a snapshot too.
             plan.vetoes.on_stops().map_or(Ok(()), |(_, problem)| Err(problem.clone()))?;
             let copying = prepare(scope, plan, &snapshot, record, report)?;
             stop(scope, plan, (&snapshot, actions), record, applied, report)?;
@@ -114,6 +119,8 @@ impl Snapshotting {
         let Some((snapshot, copying, since)) = &mut self.copying else { return Ok(()) };
         let inodes = copying.advance(scope.cx.clients, *since)?;
         plan.observe_again(scope, record)?;
+        // The data is copied. The inode of each folder is recorded, since it tells later whether
+        // that folder has been exchanged with the data.
         let mut taken = record.clone();
         for (path, inode) in inodes {
             for copy in taken.data.copies.iter_mut().filter(|copy| copy.path == path) {
@@ -121,6 +128,8 @@ impl Snapshotting {
             }
         }
         record.replace(taken)?;
+        // The plan shows the stop and start of the compose services that have no change of their
+        // own.
         snapshot.enter(plan);
         // From here on renew notes who talks to these containers. The data does not go back if they
         // may have served users.
@@ -146,20 +155,21 @@ fn prepare(
         return Err(Problem::interrupted());
     }
     data_record::give_up(scope, record, &snapshot.scan.in_the_way, report)?;
-    let (copies, mut begun) = (entries(scope, plan, snapshot, record)?, record.clone());
-    begun.data.advance(CopyStage::Fresh, CopyStage::Kept);
-    begun.data.copies.extend(copies.clone());
-    begun
+    let (copies, mut new_record) = (entries(scope, plan, snapshot, record)?, record.clone());
+    // The snapshot of an earlier change is from here on restored only on request.
+    new_record.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    new_record.data.copies.extend(copies.clone());
+    new_record
         .data
         .stopped
         .extend(snapshot.stopping.iter().map(Container::key).chain(snapshot.held.clone()));
-    begun.data.held.clone_from(&snapshot.held);
-    record.replace(begun)?;
+    new_record.data.held.clone_from(&snapshot.held);
+    record.replace(new_record)?;
     Copying::prepare(copies, &scope.cx.state.running(scope.name()))
 }
 
 /// The record's entries for the snapshot, one for each copied folder, with the images that wrote
-/// its data.
+/// its data. A circle is some data with all its owners and clients, which goes back as a whole.
 fn entries(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -176,6 +186,7 @@ fn entries(
         let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
         it.state == State::Restarting || is_unproven && it.state != State::Created
     });
+    // Each entry also names the data of the same owners and clients that the snapshot leaves out.
     let uncopied = scanner(scope, plan).uncopied(&scan.parts)?;
     let mut copies = Vec::new();
     for part in &scan.parts {
@@ -206,12 +217,14 @@ fn stop(
     plan.gate(scope).listen_before()?;
     evidence::collect_from_leaving(scope, plan, &actions, applied);
     applied.remember_addresses(&plan.observation, &actions);
+    // The containers that stop have to start again, and these starts are judged like other actions.
     restarts(&mut actions, stopping);
     applied.initial_state = plan.initial_state(scope, record, &actions)?;
     applied.stopped.clone_from(stopping);
     applied.stopped_for_data = Some((ties.clone(), stopping.clone()));
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
+    // An owner that keeps its version gets extra time to stop.
     let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;
     vacate::stop(clients, record, stopping, &unchanged_owners)?
         .into_iter()

@@ -3,6 +3,9 @@
 //! `docker compose up -d` by hand starts whatever image has the tag. So a new image of `db:latest`
 //! waits under a private name after its pull or build, and gets the tag only here. A rollback gives
 //! the tag back to the old image.
+//!
+//! A tag belongs to the whole host. If the services `shop` and `wiki` both use `db:latest`, a move
+//! by one of them concerns the other too.
 
 use crate::decide::plan::Action;
 use crate::docker::reference::listed;
@@ -13,7 +16,9 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
-/// Puts each tag on the image that is to run once the `actions` are taken.
+/// Puts each tag on the image that is to run once the `actions` are taken. The run calls this after
+/// it has stored the attempt, which is an entry in the service's state file that says what is about
+/// to be created.
 pub fn move_for(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -21,20 +26,25 @@ pub fn move_for(
     actions: &[Action],
 ) -> Result<(), Problem> {
     let RunScope { cx, service, .. } = scope;
-    let due = moves(scope, &plan.target, &plan.observation, actions)?;
-    for TagMove { reference, id, kind } in &due {
+    let tag_moves = moves(scope, &plan.target, &plan.observation, actions)?;
+    for TagMove { reference, id, kind } in &tag_moves {
         match kind {
+            // An image that renew has built gets its public names. In a rollback, that is the old
+            // build.
             MoveKind::Built => {
                 tags::publish(cx, service, &plan.observation.record.images, reference, id)?
             }
+            // A pulled image that has waited under its private name gets the tag.
             MoveKind::Forward => {
                 pulled_tags::move_forward(cx, record.lock, record, reference)?;
-                // Another service whose change waits may use this tag. It gets another run, so that
-                // it can warn of what compose by hand would start.
+                // Suppose that `wiki` uses this tag too, and its own update has to wait. From here
+                // on, compose by hand would start the new image there. So `wiki` gets another run,
+                // which warns of that.
                 scope.rerun_services(|other| other.has_untried_change() && uses(other, reference));
             }
-            // If the tag cannot go back, the containers are created by the id of their image, and
-            // the next run tries again.
+            // The tag returns to the pulled image of the current release. A failure does not end
+            // the run: the containers are created by the id of their image, and the next run tries
+            // the move again.
             MoveKind::Back => {
                 if let Err(problem) = pulled_tags::move_back(cx, record.lock, record, reference, id)
                 {
@@ -43,19 +53,22 @@ pub fn move_for(
             }
         }
     }
-    // The plan may count on a tag that another service had moved, and has given back since. Such a
-    // tag moves forward again. From here on, the stored attempt keeps other services from giving it
-    // back.
+    // Suppose that `wiki` had moved `db:latest` to the new image when this plan was made, so the
+    // plan has no move for it. If `wiki` has been rolled back since, the tag is on the old image
+    // again, and has to move forward once more. No later rollback takes it away, because other
+    // services see the stored attempt and leave its tag alone.
     for (reference, planned) in moved_by_others(&plan.observation, actions) {
         pulled_tags::regain(cx, record.lock, record, reference, planned)?;
     }
-    // Without actions, the run would not observe again, and so would not see the moved tags.
-    if actions.is_empty() && !due.is_empty() {
+    // A run observes the host again after its actions. If it has none, that has to happen here, or
+    // the rest of the run would not see the moved tags.
+    if actions.is_empty() && !tag_moves.is_empty() {
         plan.observe_again(scope, record)?;
     }
     Ok(())
 }
 
+/// Returns true if the release in a `record` has an image of this reference, however it is spelled.
 fn uses(record: &Record, reference: &str) -> bool {
     record.image_pairs().any(|(image, _)| listed(image) == listed(reference))
 }

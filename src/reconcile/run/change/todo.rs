@@ -40,12 +40,16 @@ impl Todo {
     pub fn select(plan: &Plan, applied: &mut Applied, notes: &mut Vec<String>) -> Todo {
         let (Plan { vetoes, observation, .. }, unmoved) = (plan, applied.unmoved.clone());
         let (obstacles, observed) = (blocked::obstacles(plan, &unmoved), &observation.observed);
+        // A veto on the whole service forbids either every stop of a running container, or every
+        // action but a start.
         let is_vetoed = |action: &Action| {
             vetoes.cover(&Extent::Stops) && stops(action, observation)
                 || vetoes.cover(&Extent::Changes) && action.step != Step::Start
         };
         let mut actions =
             possible(&plan.actions, &obstacles, &applied.tried, observed, |it| !is_vetoed(it));
+        // The containers that the snapshot has stopped start again, unless they are replaced or
+        // removed.
         snapshot_need::restarts(&mut actions, &applied.stopped);
         applied.blocked = blocked::to_report(plan, &unmoved, &applied.tried);
         for action in &plan.actions {

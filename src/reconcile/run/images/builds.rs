@@ -4,6 +4,8 @@
 //! With `"build": true`, a commit to `web/Dockerfile` leads here before the pull step. The image is
 //! built under a private name, and gets its public name (the `image:` of the compose file) only
 //! when it is deployed. No container stops, so a failed build leaves the old `web` running.
+//!
+//! A failure becomes a *veto* in the plan: a reason not to take the actions that need that image.
 
 mod one_image;
 mod rebuild;
@@ -34,6 +36,7 @@ use rebuild::Rebuild;
 pub struct Building {
     /// The image references that remain to be built, beginning with the one in progress.
     queue: VecDeque<String>,
+    /// The progress of the first build in the `queue`.
     present: Phase,
     /// The images of the current release that are gone from the host, and remain to be built again.
     /// They come first.
@@ -42,13 +45,16 @@ pub struct Building {
     results: BTreeMap<String, Result<String, Problem>>,
     /// The images that are not built, because they failed before.
     in_backoff: UnavailableImages,
-    /// True if the change waits for an image while the current release may need healing.
+    /// True if the change has to wait for an image. The run then heals the current release during
+    /// the builds, and plans again after them.
     pub is_waiting: bool,
 }
 
 impl Building {
     /// Selects the builds that the plan needs, and those of their base images.
     pub fn select(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Building, Problem> {
+        // Find the actions that need a build. Leave out those that are blocked anyway, because
+        // their containers would get an encrypted or newly blank value.
         let mut wanted: Vec<Action> = plan
             .actions
             .iter()
@@ -57,6 +63,7 @@ impl Building {
             .collect();
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
+        // Queue the builds that are due, base images first, except those that are in back-off.
         let references = wanted.iter().flat_map(|action| plan.builds_for(scope, action));
         let mut in_backoff = backoff::skipped_images(scope, record, references.clone(), plan).all;
         let sources = Sources::of(&plan.target.stacks, scope.service);
@@ -66,6 +73,7 @@ impl Building {
             image.and_then(|image| image.build.as_ref()).is_some_and(|build| build.is_due)
         };
         let queue: VecDeque<String> = ordered.into_iter().filter(is_due).cloned().collect();
+        // `went_back` means that the last change failed and was rolled back.
         let is_waiting = !queue.is_empty() || !in_backoff.is_empty() && record.went_back;
         let (present, results) = (Phase::NotBegun, BTreeMap::new());
         let mut rebuilds = Rebuild::select(scope, plan, record)?;
@@ -84,6 +92,7 @@ impl Building {
         record: &mut LockedRecord<'_>,
         (applied, report): (&mut Applied, &mut ServiceReport),
     ) -> Resumable<()> {
+        // First rebuild the lost images. Each success changes the record, so the plan is made anew.
         while let Some(rebuild) = self.rebuilds.last_mut() {
             match outcome(rebuild.advance(scope, plan, record))? {
                 Ok(note) => {
@@ -106,6 +115,7 @@ impl Building {
             let job =
                 BuildJob { scope, plan, sources: &sources, reference, earlier: &self.results };
             let result = outcome(self.present.advance(&job, record))?;
+            // Only a build that got as far as running gets a note on untracked files.
             let built =
                 sources.get_own(reference).filter(|_| matches!(self.present, Phase::Running(..)));
             if let Some(note) = built.and_then(|source| untracked::note(scope, source)) {
@@ -118,6 +128,8 @@ impl Building {
         if self.is_waiting {
             replan(scope, plan, record, applied)?;
         }
+        // Veto the images that were skipped or have failed. `Source::Image` blocks their users, and
+        // `NotRequested` notes that this run has not even tried them.
         plan.vetoes.add_images(Source::NotRequested, self.in_backoff.clone());
         plan.vetoes.add_images(Source::Image, self.in_backoff.clone());
         for (reference, result) in self.results.clone() {

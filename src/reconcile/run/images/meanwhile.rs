@@ -48,6 +48,7 @@ impl Meanwhile {
     /// here, and left for the build to report.
     pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
         let clients = scope.cx.clients;
+        // `fault` is set when the engine has reported a fault of this service.
         if !clients.fault.swap(false, Ordering::SeqCst)
             && clients.clock.monotonic() < self.next_poll
         {
@@ -55,6 +56,7 @@ impl Meanwhile {
         }
         (self.next_poll, self.polled_at) = (clients.clock.monotonic() + POLL_EVERY, scope.now());
         let Ok(down) = down(scope, record) else { return false };
+        // What the last healing left down is no reason to heal again until `retry_at`.
         let is_due = clients.clock.monotonic() >= self.retry_at;
         self.left_down.retain(|key, _| down.contains_key(key) && !is_due);
         down != self.left_down && matches!(pause::paused(scope.cx, scope.service), Ok(None))
@@ -102,7 +104,8 @@ fn down(scope: RunScope<'_>, record: &Record) -> Result<Down, Problem> {
     let mut down = Down::new();
     for (key, past) in record.services().filter(|(_, past)| !past.completed) {
         let own = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key));
-        // After a failure on probation, the containers may still be those that failed.
+        // `went_back` means that the last change failed and is rolled back. If it failed on
+        // probation, its containers may still run, so only those with the release's image count.
         let count = own.filter(|it| !record.went_back || it.image_id.0 == past.image_id).count();
         if let lacking @ 1.. = (past.replicas as usize).saturating_sub(count) {
             down.insert(key, lacking);

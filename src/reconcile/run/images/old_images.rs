@@ -18,6 +18,8 @@ use crate::state::Record;
 pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
     replace_dropped(scope, plan, record);
     let tags = SecondTags::of(scope.cx.clients, &scope.cx.state, scope.name());
+    // Renew the second tags before containers are created, unless all are known to be there. Do so
+    // too if one is seen to be missing, as after `docker image prune -a`.
     let makes = plan.actions.iter().any(Action::makes);
     if makes && !tags.cover_release(record) || tags.are_incomplete(record, &plan.observation) {
         tags.update(scope.service, record);
@@ -28,6 +30,8 @@ pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_
 /// Notes on the changes among `actions` that could not be rolled back.
 pub fn notes(scope: RunScope<'_>, plan: &Plan, record: &Record, actions: &[Action]) -> Vec<String> {
     let (comparison, mut notes) = (Comparison::new(plan, record), Vec::new());
+    // Only an action that creates containers of a new version matters. Its old image is lost if no
+    // registry has it, and this host has neither it nor an equal one.
     for action in actions.iter().filter(|action| action.makes() && comparison.is_change(action)) {
         if let Some(past) = record.service(&action.key()).filter(|past| !past.image_id.is_empty())
             && record.images.pullable(past).is_none()

@@ -27,6 +27,7 @@ pub struct Pulling {
     /// The actions that need their own image pulled.
     wanted: Vec<Action>,
     jobs: PullJobs,
+    /// The pulls once they have begun, and the images that the host had before them.
     pulls: Option<(Pulls, ImagesBeforePull)>,
 }
 
@@ -35,9 +36,13 @@ impl Pulling {
     pub fn select(scope: RunScope<'_>, plan: &Plan) -> Result<Option<Box<Pulling>>, Problem> {
         let mut wanted = plan.actions.clone();
         wanted.retain(|it| !pull_jobs::of(scope, plan, std::slice::from_ref(it)).is_empty());
+        // Nothing is pulled for an action that is blocked anyway, because its containers would get
+        // an encrypted or newly blank value.
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         let mut jobs = pull_jobs::of(scope, plan, &wanted);
+        // `plan.pulled` has the references that this run has tried already, with or without
+        // success.
         jobs.retain(|job| !plan.pulled.contains(&job.reference));
         wanted.retain(|action| {
             pull_jobs::own(plan, action).is_some_and(|own| !plan.pulled.contains(&own.reference))
@@ -68,6 +73,7 @@ impl Pulling {
         plan.target.check_window(scope, record)?;
         plan.observe_again(scope, record)?;
         refuse_other_platforms(plan, wanted);
+        // Note the images that renew has brought, since it prunes no others.
         before.record_pulled(&mut record.images, wanted, &plan.vetoes.images(), &plan.observation);
         prune(cx, service, record, &plan.observation);
         if let Err(problem) = record.store() {
@@ -92,9 +98,11 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<
     let jobs = pull_jobs::of(scope, plan, &plan.actions);
     let builds =
         Vec::from_iter(plan.actions.iter().flat_map(|it| plan.builds_for(scope, it)).cloned());
+    // The platforms are checked too, unless this preview only serves another service's run.
     let mut failing = failing_pulls(scope.cx, &jobs, !scope.cx.previews_partner.get());
     failing.extend(hopeless(scope, plan, record, (&jobs, &builds)));
     plan.vetoes.add_images(Source::Image, failing);
+    // If a container mounts one of the images that would be pulled, plan again as if it were here.
     let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
     let pulled = pulled.flat_map(|action| &action.image.declared).collect();
     if plan.target.foresee_pulls(&pulled) {
@@ -114,6 +122,7 @@ fn hopeless(
     let images = jobs.iter().map(|job| &job.reference).chain(builds);
     let mut skipped = backoff::skipped_images(scope, record, images, plan);
     skipped.all.extend(pull_jobs::clashing(scope, plan, jobs));
+    // `NotRequested` notes that the registry was not even asked for these images.
     plan.vetoes.add_images(Source::NotRequested, skipped.in_backoff);
     skipped.all
 }
@@ -154,8 +163,8 @@ fn record_pulls(
     Ok(())
 }
 
-/// Records a pull if its time limits the next one: `pull_policy` has a period, or the pull did not bring
-/// the digest that the registry had named. Returns its image.
+/// Records a pull if its time limits the next one: `pull_policy` has a period, or the pull did not
+/// bring the digest that the registry had named. Returns its image.
 pub fn record_pull_time(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -166,12 +175,18 @@ pub fn record_pull_time(
     let name = job.reference.as_str();
     let Ok(reference) = Reference::parse(&job.local_name()) else { return Ok(None) };
     let Some(local) = scope.cx.clients.engine()?.image(&reference)? else { return Ok(None) };
+    // The engine cannot tell that this image was pulled if it has no digest, or is in the
+    // containerd store, which gives one to every image. So the record keeps that fact.
     let has_own_digest = !local.repo_digests.is_empty();
     if !has_own_digest || local.unproven_digest().is_some() {
         record.images.from_registry.insert(local.id.0.clone());
     }
-    let remote = plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
-    let withheld = remote.filter(|digest| has_own_digest && !local.repo_digests.contains(digest));
+    // A lagging cache may deliver another image than the registry has named. The digest then counts
+    // as `withheld`, and is not pulled again until a back-off has ended.
+    let registry_digest =
+        plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
+    let withheld =
+        registry_digest.filter(|digest| has_own_digest && !local.repo_digests.contains(digest));
     if withheld.is_some() {
         log::info!("the pull of {name} did not bring the image that the registry lists");
     }

@@ -27,7 +27,8 @@ pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {
             jobs.extend(helpers.map(|image| PullJob::new(&image, &service.policy, None)));
         }
     }
-    // If only one user of a tag has `image_min_age`, the others get its aged image too.
+    // A job is `aged` if it pulls the digest that has waited out `image_min_age`. If only one user
+    // of a tag has that setting, the plain pull of the tag is dropped, so all get the aged image.
     for aged in jobs.clone().into_iter().filter(|job| job.aged.is_some()) {
         jobs.remove(&PullJob { aged: None, ..aged });
     }
@@ -83,15 +84,16 @@ pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> 
     let mut blocked = Blocked::new();
     for action in actions {
         let service = plan.target.effective().service(&action.key());
-        let will_come =
+        let expects_pull =
             scope.is_preview() && service.is_some_and(|it| it.policy.fetch != Fetch::Never);
         let problem = missing_helpers(scope, plan, action).into_iter().find_map(|image| {
             let name = &action.compose_service;
             let message = format!("{name} also needs the image {image}, which is not on this host");
             let missing =
                 Problem::engine(Cause::ImageNotFound, message, format!("`docker pull {image}`"));
-            plan.vetoes.image(&image).cloned().or((!will_come).then_some(missing))
+            plan.vetoes.image(&image).cloned().or((!expects_pull).then_some(missing))
         });
+        // A veto on an image that renew builds and the containers mount blocks the action too.
         let mut mounted = plan.builds_for(scope, action);
         mounted.retain(|image| action.image.declared.as_ref() != Some(image));
         let problem = problem.or(mounted.into_iter().find_map(|it| plan.vetoes.image(it)).cloned());
@@ -103,6 +105,7 @@ pub fn without_helpers(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> 
 /// The helper images that an action needs, and that this host is not known to have.
 fn missing_helpers(scope: RunScope<'_>, plan: &Plan, action: &Action) -> Vec<String> {
     let definition = declared(&plan.target.effective_stacks().list, &action.key());
+    // Helpers are needed when containers are created (`makes`), or when stopped ones are started.
     // No hook runs before a restart, or before a start beside a running replica.
     let starts_first =
         action.starts_again() && !action.restarts() && !plan.is_running(&action.key());

@@ -4,6 +4,9 @@
 //! Suppose that a commit changes a variable of `web`, while its tag has moved to an image that
 //! cannot be pulled. The commit should not wait for the registry, so `web` gets all other changes
 //! on the image that it has, and the report says which update was skipped. Changes no container.
+//!
+//! The plan notes such an image as a *veto* (a reason not to take an action) with `Source::Update`.
+//! That kind of veto lets the compose services go ahead on their present image.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +22,8 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::{DelayKey, Record};
 
-/// Plans again without the updates that could not be pulled, if one of them holds up another change.
+/// Plans again without the updates that could not be pulled, if one of them holds up another
+/// change. The actions that this run has `tried` already are left out.
 pub fn go_ahead(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -51,6 +55,7 @@ fn keep_open(plan: &mut Plan, record: &Record) {
             && let Some(delay) = record.delays.find(DelayKey::Image(image))
             && !plan.actions.iter().any(|it| it.pull && it.image.declared.as_ref() == Some(image))
         {
+            // `NotRequested` notes that this run has not asked the registry for the image.
             for source in [Source::Update, Source::NotRequested] {
                 plan.vetoes.add(source, Extent::Image(image.clone()), delay.last_problem());
             }
@@ -58,7 +63,8 @@ fn keep_open(plan: &mut Plan, record: &Record) {
     }
 }
 
-/// Returns true if a compose service has an image for its reference, and would take a newer one.
+/// Returns true if a compose service has an image for its reference, and would take a newer one. It
+/// would not if its image is built, or if it is planned from its release instead of from git.
 fn has_update(plan: &Plan, action: &Action) -> bool {
     let (key, Plan { target, observation, .. }) = (action.key(), plan);
     let declared =
@@ -105,6 +111,8 @@ fn waits_for_age(plan: &Plan) -> impl Iterator<Item = (&Action, &String, DateTim
 /// often that no image of theirs reaches `image_min_age`.
 pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let date = |at: DateTime<Utc>| at.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S %:z");
+    // First the images that are too new. An action is *idle* if its compose service needs nothing
+    // else, and the wait then becomes its reason.
     let mut restless = BTreeSet::new();
     for (action, reference, at) in waits_for_age(plan) {
         let key = action.key();
@@ -135,6 +143,8 @@ pub fn mark(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
         let message = Vec::from_iter(restless).join("; ");
         report.warnings.push(Problem::engine(Cause::ImageTooNew, message, resolution));
     }
+    // Then the images that could not be pulled, and those that wait for another reason: the image
+    // of a tied compose service is missing, or the engine may be unable to start containers.
     let unpulled = plan.vetoes.images_of(Source::Update);
     for action in report.actions.iter_mut().filter(|action| action.is_idle()) {
         let image = action.image.declared.as_ref().filter(|it| unpulled.contains(*it));

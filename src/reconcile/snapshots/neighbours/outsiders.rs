@@ -16,7 +16,8 @@ use crate::problem::Problem;
 
 impl Neighbourhood<'_> {
     /// Returns the strongest sign of an outsider that may have called `container`, or `Never` if
-    /// there can have been none.
+    /// there can have been none. Its *provider* is the container whose network namespace it uses,
+    /// normally itself.
     pub fn outsider(&self, container: &Container) -> Result<Outsider, Problem> {
         let provider = self.provider(self.containers.get(&container.id).unwrap_or(container))?;
         if is_in(provider, "host") {
@@ -26,6 +27,7 @@ impl Neighbourhood<'_> {
             return Ok(caller);
         }
         let is_reachable = !is_in(provider, "none");
+        // A visitor is a foreign container that has come and gone between two polls.
         let visitor = self.traffic.visits.iter().find(|visit| {
             let id = &visit.container;
             let is_known =
@@ -44,6 +46,8 @@ impl Neighbourhood<'_> {
             let has_socket = !folders_with_sockets(&seen).is_empty();
             return Ok(if has_socket { Outsider::Unknown } else { Outsider::Never });
         }
+        // The list of peers may be incomplete. A container that has run in the host's network could
+        // have called without being seen.
         for other in self.containers.values().filter(|it| is_reachable && is_in(it, "host")) {
             if self.has_run(other)? {
                 return Ok(Outsider::OnHost(other.name.clone()));
@@ -65,9 +69,13 @@ impl Neighbourhood<'_> {
         }
         for network in self.engine.networks()?.iter().filter(|it| is_in(provider, &it.name)) {
             for pool in &network.pools {
+                // No container gets a reserved address, such as the gateway, from which the host
+                // calls.
                 if let Some(gateway) = pool.reserved.iter().find(|it| unknown.contains(it)) {
                     return Ok(Some(Outsider::Gateway(*gateway)));
                 }
+                // The unknown addresses of a pool are explained if as many starts were missed
+                // there.
                 let inside = within(pool, &unknown);
                 if inside.len() <= self.missed_starts(&network.name, pool)? {
                     unknown = &unknown - &inside;
@@ -77,7 +85,8 @@ impl Neighbourhood<'_> {
         Ok(unknown.first().copied().map(Outsider::Address))
     }
 
-    /// The most addresses of a `pool` that the containers and hooks of the service can have had unseen.
+    /// The most addresses of a `pool` that the containers and hooks of the service can have had
+    /// unseen.
     fn missed_starts(&self, network: &str, pool: &AddressPool) -> Result<usize, Problem> {
         let mut starts: BTreeMap<ContainerId, usize> = BTreeMap::new();
         for visit in
@@ -94,10 +103,11 @@ impl Neighbourhood<'_> {
                 && seen.started_at > Some(self.traffic.since)
             {
                 let restarts = usize::try_from(seen.restart_count).unwrap_or_default();
-                let told = starts.entry(container.id).or_default();
-                *told = (restarts + 1).max(*told);
+                let n_starts = starts.entry(container.id).or_default();
+                *n_starts = (restarts + 1).max(*n_starts);
             }
         }
+        // A start whose address was seen at a poll is not a missed one.
         let n_seen = |id| self.traffic.addresses.get(id).map_or(0, |all| within(pool, all).len());
         Ok(starts.iter().map(|(id, count)| count.saturating_sub(n_seen(id))).sum())
     }

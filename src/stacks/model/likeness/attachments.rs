@@ -36,6 +36,7 @@ fn device_word([source, target, permissions]: [String; 3]) -> String {
 pub(super) fn devices(it: &Sides<'_>) -> bool {
     let mut meant: Words =
         items(&it.service["devices"]).map(declared_device).map(device_word).collect();
+    // An entry that is no path is a name such as `nvidia.com/gpu=all`: see `device_requests`.
     meant.retain(|device| device.starts_with('/'));
     let mut had = Words::new();
     for one in items(it.host_config("Devices")) {
@@ -48,6 +49,7 @@ pub(super) fn devices(it: &Sides<'_>) -> bool {
 
 /// Compares the GPUs, and the devices of the container device interface.
 pub(super) fn device_requests(it: &Sides<'_>) -> bool {
+    // A request is spelled as its device ids, or else as its driver and count.
     let request = |driver: &Value, count: &Value, ids: &Value| match words(ids) {
         ids if ids.is_empty() => [format!("{} {}", text(driver), number(count).max(0))].into(),
         ids => ids,
@@ -118,17 +120,19 @@ fn single_ports(ranges: Words) -> Words {
 pub(super) fn networks(it: &Sides<'_>) -> bool {
     let declared = &it.service["networks"];
     let had = &it.container["NetworkSettings"]["Networks"];
-    let mut further = names(had);
+    let mut undeclared = names(had);
     for (key, wanted) in entries(declared) {
         let name = text(&it.definition["networks"][key]["name"]);
         if !had.get(&name).is_some_and(|end| is_joined_as(it, wanted, end)) {
             return false;
         }
-        further.remove(&name);
+        undeclared.remove(&name);
     }
-    declared.is_null() || further.iter().all(|name| is_joined_by_hand(it, name, &had[name]))
+    declared.is_null() || undeclared.iter().all(|name| is_joined_by_hand(it, name, &had[name]))
 }
 
+/// Returns true if the container's endpoint in a network (`end`) has the `wanted` aliases and fixed
+/// addresses.
 fn is_joined_as(it: &Sides<'_>, wanted: &Value, end: &Value) -> bool {
     let meant = words(&wanted["aliases"]);
     let had = words(&end["Aliases"]);
@@ -141,7 +145,8 @@ fn is_joined_as(it: &Sides<'_>, wanted: &Value, end: &Value) -> bool {
         && (it.api < API_WITH_ENDPOINT_MAC || has_mac(it, &wanted["mac_address"]))
 }
 
-/// Returns true for an alias that compose or the engine adds. The container may have been renamed since.
+/// Returns true for an alias that compose or the engine adds. The container may have been renamed
+/// since.
 fn is_implied_alias(it: &Sides<'_>, alias: &str) -> bool {
     let [project, service, replica] =
         ["project", "service", "container-number"].map(|name| compose_label(it, name));

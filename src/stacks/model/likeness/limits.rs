@@ -20,7 +20,7 @@ const BLOCK_DEVICES: [(&str, &str); 5] = [
     ("device_write_iops", "BlkioDeviceWriteIOps"),
 ];
 
-/// A limit under its own `key`, unless `deploy.resources` has it at a `pointer`.
+/// The declared limit: the value at `pointer` below `deploy.resources`, or else that of `key`.
 fn declared<'s>(it: &Sides<'s>, key: &str, pointer: &str) -> &'s Value {
     it.service["deploy"]["resources"].pointer(pointer).unwrap_or(&it.service[key])
 }
@@ -63,8 +63,9 @@ pub(super) fn cpus(it: &Sides<'_>) -> bool {
     (meant - had).abs() < 1e-4
 }
 
-/// Compares `blkio_config`. The engine does not say which of these limits it discards, so its
-/// traces count as agreeing: a weight of 0, and an empty list where compose would have sent none.
+/// Compares `blkio_config`. The engine does not say which of these limits it discards. But a
+/// discarded weight shows as 0, and a discarded list as empty rather than null, so both count as
+/// agreeing.
 pub(super) fn block_io(it: &Sides<'_>) -> bool {
     let meant = &it.service["blkio_config"];
     for (key, field) in BLOCK_DEVICES {

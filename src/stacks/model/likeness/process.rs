@@ -15,6 +15,7 @@ use crate::maps::IntoMap;
 use crate::stacks::model::restart_policy;
 use crate::stacks::model::storage::mounts::{clean, seccomp_profile};
 
+/// The entry of `security_opt` that the engine shows as an empty `MaskedPaths`.
 const UNMASKED: &str = "systempaths=unconfined";
 
 /// Older engines drop annotations without a word.
@@ -61,6 +62,7 @@ pub(super) fn environment(it: &Sides<'_>) -> bool {
         pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).into_map()
     };
     let (mut meant, mut had) = (variables(&it.image["Env"]), variables(it.config("Env")));
+    // A declared variable replaces that of the image. One without a value removes it.
     for (name, value) in entries(&it.service["environment"]) {
         meant.remove(name);
         meant.extend(value.as_str().map(|value| (name.clone(), value.to_owned())));
@@ -71,12 +73,13 @@ pub(super) fn environment(it: &Sides<'_>) -> bool {
 }
 
 pub(super) fn labels(it: &Sides<'_>) -> bool {
-    let own = |maps: &[&Value]| -> BTreeMap<String, String> {
+    let without_compose = |maps: &[&Value]| -> BTreeMap<String, String> {
         let all = maps.iter().flat_map(|map| entries(map));
         let all = all.filter(|(name, _)| !name.starts_with("com.docker.compose."));
         all.map(|(name, value)| (name.clone(), text(value))).into_map()
     };
-    own(&[&it.image["Labels"], &it.service["labels"]]) == own(&[it.config("Labels")])
+    without_compose(&[&it.image["Labels"], &it.service["labels"]])
+        == without_compose(&[it.config("Labels")])
 }
 
 pub(super) fn annotations(it: &Sides<'_>) -> bool {
@@ -139,6 +142,7 @@ pub(super) fn security_options(it: &Sides<'_>) -> bool {
         words(&it.service["security_opt"]).iter().map(|it| security_option(it)).collect();
     let mut had: Words = it.host("SecurityOpt").iter().map(|it| security_option(it)).collect();
     let is_privileged = *it.host_config("Privileged") == true;
+    // `borrows` is true if the namespace is that of the host or of another container.
     if is_privileged || it.borrows("IpcMode") || it.borrows("PidMode") {
         had.retain(|option| meant.contains(option) || !option.starts_with("label="));
     }

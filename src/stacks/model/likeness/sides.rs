@@ -14,7 +14,9 @@ pub type Words = BTreeSet<String>;
 pub struct Sides<'s> {
     /// The compose service with what it refers to, without doubled dollar signs.
     pub definition: &'s Value,
+    /// The keys of the compose service itself, which are a part of `definition`.
     pub service: &'s Value,
+    /// The container as `docker inspect` prints it.
     pub container: &'s Value,
     /// The `Config` of the container's image.
     pub image: &'s Value,
@@ -48,8 +50,8 @@ impl Sides<'_> {
     }
 }
 
-/// A value as words: one for each item of a list or a map, and none for the zero value of its type, which
-/// means "not set". The text "0" is a word, as in `user`.
+/// A value as words: one for each item of a list or a map, and none for the zero value of its type,
+/// which means "not set". The text "0" is a word, as in `user`.
 pub fn words(value: &Value) -> Words {
     match value {
         Value::Array(all) => all.iter().map(text).collect(),

@@ -40,6 +40,7 @@ pub(super) fn mounts(it: &Sides<'_>) -> bool {
     let meant = declared_mounts(it);
     let mut had = shown_mounts(it);
     let inherits = items(&it.service["volumes_from"]).next().is_some();
+    // The two differ if only one of them has `volumes_from`.
     if inherits == it.host("VolumesFrom").is_empty() {
         return false;
     }
@@ -56,6 +57,7 @@ fn declared_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
         let kind = text(&volume["type"]);
         let source = text(&volume["source"]);
         let source = match kind.as_str() {
+            // For a file that renew decrypts, `path_of` gives the path of the plain text.
             "bind" => path_of(volume).unwrap_or(source),
             "volume" if source.is_empty() => continue,
             "volume" => text(&it.definition["volumes"][&source]["name"]),
@@ -81,6 +83,7 @@ fn shown_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
             "bind" => text(&one["Source"]),
             "volume" if is_anonymous(&text(&one["Name"])) => continue,
             "volume" => text(&one["Name"]),
+            // This mount comes from the key `tmpfs`, which has a rule of its own.
             "tmpfs" if it.host_config("Tmpfs").get(&target).is_some() => continue,
             _ => String::new(),
         };

@@ -87,7 +87,9 @@ pub fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
 pub fn connects_to(command: &str, host: &str) -> bool {
     const CLIENTS: [&str; 9] =
         ["curl", "wget", "nc", "ncat", "netcat", "ping", "telnet", "socat", "httpget"];
+    // The text before a host name, as in `http://web`, `user@db` and `-h db`.
     const LEADS: [&str; 8] = ["//", "@", "/tcp/", "-h ", "host ", "host=", "host:", "host: "];
+    // The text before a client's header or option whose value is no host to connect to.
     const VALUE_LEADS: [&str; 5] = ["host:", " -u", " --user", " -a", " --user-agent"];
     let (command, host) = (command.replace(['"', '\''], "").to_lowercase(), host.to_lowercase());
     let is_of_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
@@ -100,9 +102,11 @@ pub fn connects_to(command: &str, host: &str) -> bool {
                 .is_some_and(|it| it.trim_start().starts_with(|c: char| c.is_ascii_digit()));
             let is_value =
                 has_client && VALUE_LEADS.iter().any(|it| before.trim_end().ends_with(it));
-            // One further part may be the name of a network.
+            // `web.example.com` is another host, but `web.backend` may be `web` in a network.
             let is_domain =
                 after.split([' ', ':', '/']).next().is_some_and(|it| it.matches('.').count() > 1);
+            // The name is used as a host if a port follows it, if it is an argument of a client, or
+            // if one of `LEADS` precedes it. It must be a whole name: `web` is not `web-2`.
             let is_host = has_port
                 || has_client && before.ends_with(' ')
                 || LEADS.iter().any(|it| before.ends_with(it));

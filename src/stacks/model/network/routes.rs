@@ -69,6 +69,8 @@ impl Routes {
             } else if let (true, Some((_, rest))) =
                 (label.starts_with("caddy"), value.split_once("upstreams"))
             {
+                // Caddy's labels have `{{upstreams 8080}}`, `{{upstreams https}}` or
+                // `{{upstreams}}`.
                 let number = rest.split(|c: char| !c.is_ascii_digit()).find(|it| !it.is_empty());
                 proxied.add(
                     number.unwrap_or(if rest.contains("https") { "443" } else { "80" }),

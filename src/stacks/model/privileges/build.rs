@@ -40,6 +40,7 @@ impl Asks {
             match key {
                 key if HARMLESS.contains(&key) => {}
                 "context" => {}
+                // A Dockerfile inside a local context is covered by the request for that folder.
                 "dockerfile" if context.starts_with('/') => {
                     let file = normal(&Path::new(&context).join(text(value)));
                     if !file.starts_with(&context) {
@@ -57,6 +58,7 @@ impl Asks {
                 "cache_from" | "cache_to" => {
                     texts(value).iter().for_each(|entry| self.cache(key, entry))
                 }
+                // An entry such as `id=/path/key` also names files of the host.
                 "ssh" => {
                     self.add(Thing::Key, "build.ssh");
                     for entry in texts(value) {
@@ -74,7 +76,8 @@ impl Asks {
         }
     }
 
-    /// Adds a host path, also one behind a scheme. Any other value is a URL, an image or another stage.
+    /// Adds a host path, also one behind a scheme. Any other value is a URL, an image or another
+    /// stage.
     fn folder(&mut self, value: &str) {
         let (scheme, rest) =
             value.split_once("://").filter(|_| !value.starts_with('/')).unwrap_or(("", value));
@@ -90,6 +93,7 @@ impl Asks {
             "" | "docker-image" | "http" | "https" | "git" | "ssh" => return,
             _ => "",
         };
+        // An unknown scheme or a relative path cannot be judged, so it counts as an unknown key.
         match path.starts_with('/') {
             true => self.add(Thing::Path, path),
             false => self.add(Thing::Key, &format!("build.context.{scheme}")),

@@ -57,9 +57,11 @@ impl Asks {
     fn file_system(&mut self, options: &Value) {
         let [kind, settings, device] = ["type", "o", "device"].map(|key| text(&options[key]));
         let binds = settings.split(',').any(|entry| matches!(entry.trim(), "bind" | "rbind"));
+        // Such a volume is a folder of the host under another name.
         if binds || ["bind", "none"].contains(&kind.as_str()) {
             return self.add(Thing::Path, &device);
         }
+        // An ordinary volume and a tmpfs need nothing of the host.
         if kind.is_empty() && device.is_empty() || kind == "tmpfs" {
             return;
         }

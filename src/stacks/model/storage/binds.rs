@@ -13,8 +13,8 @@ use crate::decide::plan::MountSource;
 use crate::stacks::model::Model;
 use crate::stacks::model::dollars::plain;
 
-/// The host paths that the containers of a `definition` get as binds, by their path in the container. That includes
-/// the files of secrets and configs, but none that renew decrypts.
+/// The host paths that the containers of a `definition` get as binds, by their path in the
+/// container. That includes the files of secrets and configs, but none that renew decrypts.
 pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
     let (service, mut binds) = (&definition["service"], BTreeMap::new());
     for (target, source) in Model::new(definition).mounts(service).declared {
@@ -28,6 +28,7 @@ pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
             binds.extend(file.as_str().map(|file| (target_of(section, usage), plain(file))));
         }
     }
+    // `opened` has the encrypted files for which a container gets the plain text.
     let opened = opened::of_definition(definition);
     binds.retain(|_, path| !opened.contains_key(path));
     binds

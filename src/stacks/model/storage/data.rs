@@ -16,7 +16,8 @@ use crate::stacks::model::Model;
 use crate::stacks::model::variables::plain;
 use crate::sys::disk::fs::real;
 
-/// The most components, the root included, of a folder that holds everybody's data, such as `/srv`.
+/// A path with at most this many components, such as `/` or `/srv`, is a general folder that holds
+/// everybody's data. The root counts as a component.
 const GENERAL_DEPTH: usize = 2;
 
 /// A place where data is kept.
@@ -86,7 +87,8 @@ pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
     data
 }
 
-/// The data that the recorded `definition` of a compose service can write, by its path in the container.
+/// The data that the recorded `definition` of a compose service can write, by its path in the
+/// container.
 pub fn written_at(definition: &Value) -> impl Iterator<Item = (String, Data)> + use<> {
     let (model, service) = (Model::new(definition), &definition["service"]);
     let writable = writes(model, service);
@@ -138,8 +140,8 @@ pub fn mounted(mount: &ContainerMount) -> Option<Data> {
 /// Returns the data at a host path. Sockets, pipes and devices store none and are safe to share.
 fn of_host(path: &str) -> Option<Data> {
     let path = real(Path::new(path));
-    let keeps = fs::metadata(&path).map_or(true, |meta| meta.is_file() || meta.is_dir());
-    keeps.then_some(Data::Path(path))
+    let stores_data = fs::metadata(&path).map_or(true, |meta| meta.is_file() || meta.is_dir());
+    stores_data.then_some(Data::Path(path))
 }
 
 #[cfg(test)]

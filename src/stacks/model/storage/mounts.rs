@@ -38,6 +38,7 @@ impl Model<'_> {
             let target = entry.split(':').next().unwrap_or(entry);
             mounts.declared.insert(clean(&plain(target)), MountSource::Other("tmpfs".to_owned()));
         }
+        // `volumes_from` adds the mounts of another container. Only their origin is noted here.
         for parent in volumes_from(service) {
             match parent {
                 Parent::Container(_) => mounts.borrows_elsewhere = true,
@@ -103,8 +104,9 @@ pub fn clean(target: &str) -> String {
     normal(&Path::new("/").join(target)).to_string_lossy().into_owned()
 }
 
-/// Mounts a host path or an existing volume at `target`, in the service at a `pointer` of a model or a
-/// definition.
+/// Makes a compose service mount `source` at `target`, in place of what it mounts there. `source`
+/// is a host path or the name of an existing volume. `whole` is a model or a definition, and
+/// `pointer` is the JSON pointer to the compose service in it.
 pub fn set_source(whole: &mut Value, pointer: &str, target: &str, source: &str) {
     let is_bind = source.starts_with('/');
     if !is_bind {
@@ -117,6 +119,7 @@ pub fn set_source(whole: &mut Value, pointer: &str, target: &str, source: &str) 
     if !mounts.iter().any(is_there) {
         mounts.push(json!({ "target": escaped(target) }));
     }
+    // The options of the other kind of mount no longer apply, and are removed.
     let (kind, other) = if is_bind { ("bind", "volume") } else { ("volume", "bind") };
     for mount in mounts.iter_mut().filter(|it| is_there(it)).filter_map(Value::as_object_mut) {
         mount.remove(other);

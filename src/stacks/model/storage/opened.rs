@@ -98,8 +98,8 @@ pub fn rotated(old: &Value, new: &Value) -> Vec<String> {
     before.into_keys().collect()
 }
 
-/// Returns true if a container has the plain texts that a definition names. The hash of compose does not
-/// show that, since it lacks the path of a secret.
+/// Returns true unless a container mounts another file in place of a plain text that a definition
+/// names. Compose's hash label does not show that, since it lacks the path of a secret.
 pub fn are_mounted(definition: &Value, mounts: &[ContainerMount]) -> bool {
     mounted_instead(definition, mounts).is_empty()
 }

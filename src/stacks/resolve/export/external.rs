@@ -48,8 +48,12 @@ impl Export {
         remote: Option<&str>,
         mounted: impl Iterator<Item = &'p String>,
     ) -> Result<BTreeSet<String>, Problem> {
+        // `large` has the mounted paths with LFS files, and `first` one such file to name in an
+        // error.
         let (mut large, mut first) = (BTreeSet::new(), None);
         for path in mounted {
+            // This tries the checkout filters below the path, so that the next check knows which
+            // fail.
             self.filters.probe(git, Path::new(path))?;
             self.check_available(path)?;
             self.refuse_submodule(Path::new(path))?;
@@ -128,8 +132,8 @@ impl Export {
         below.peek().is_some() && below.all(|entry| entry.kind == EntryKind::LeftOut)
     }
 
-    /// Refuses a path that is left out, a failed filter at or below it, and an empty submodule at,
-    /// below or above it.
+    /// Refuses a `path` that a sparse checkout leaves out, or at or below which a checkout filter
+    /// has failed. Also refuses it if there is an empty submodule at, below or above it.
     fn check_available(&self, path: &str) -> Result<(), Problem> {
         if self.is_left_out(Path::new(path)) {
             return Err(Unsupported::LeftOut(path.to_owned()).problem());
@@ -160,6 +164,7 @@ impl Export {
                 Err(_) => not_exported.push(entry),
             }
         }
+        // The files that the export lacks are read from git.
         let mut found = None;
         git.contents(&not_exported, |entry, content| {
             if found.is_none() && is_pointer(content) {

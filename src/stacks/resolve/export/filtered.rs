@@ -82,6 +82,7 @@ impl Filters {
         let has_filtered = !contents.is_empty();
         for (path, content) in contents {
             let place = self.root.join(&path);
+            // A file has no content if its filter has failed.
             let written = match content {
                 Some(content) => Files::OWN.write(&place, &content),
                 None => {

@@ -11,9 +11,9 @@
 //! lists the files that the export treats as the host's own. They have two sources:
 //!
 //! - The files that the target, the commit to deploy, is taking out of the index.
-//! - For an export of an older commit, the stored list of formerly tracked files. Git may track
-//!   such a file again by now, and a rollback to a commit without it would give it back to the
-//!   host.
+//! - For an export of an older commit, the stored list of formerly tracked files. A later commit
+//!   may have added such a file to git again. A rollback to a commit without the file would then
+//!   give it back to the host.
 //!
 //! The second source is entered first, so that the first wins for a path in both: a file that is
 //! leaving the index keeps its present content. The list is made just before the export, and

@@ -94,26 +94,28 @@ impl Export {
         let mut written = Vec::new();
         let mut is_first = true;
         loop {
+            // If the name of a link is selected, so are the names on the way to its target.
             let followed =
                 self.links.all().filter(|link| selection.includes(&link.to_string_lossy()));
             let traced: Vec<PathBuf> = followed.flat_map(|link| self.links.trace(link)).collect();
             traced.iter().for_each(|path| selection.add_names(&path.to_string_lossy()));
             // YAML and env files are always taken: only compose understands every way to name them.
-            let (now, later): (Vec<_>, Vec<_>) = files
+            let (selected, unselected): (Vec<_>, Vec<_>) = files
                 .into_iter()
                 .partition(|entry| is_yaml_or_env(entry.path) || selection.includes(entry.path));
-            files = later;
-            if now.is_empty() {
+            files = unselected;
+            if selected.is_empty() {
                 log::debug!("exported {} files and skipped {}", written.len(), files.len());
                 return Ok(());
             }
-            written.extend_from_slice(&now);
+            written.extend_from_slice(&selected);
             if !fits(&written, IN_PART) {
                 return Err(too_large(&written));
             }
-            self.write_more(git, &now)?;
-            // These files may name further ones. Compose follows no names in merely mounted files.
-            for entry in now.iter().filter(|entry| is_first || is_yaml_or_env(entry.path)) {
+            self.write_more(git, &selected)?;
+            // These files may name further ones. After the first round only YAML and env files are
+            // searched, since compose follows no names in files that are merely mounted.
+            for entry in selected.iter().filter(|entry| is_first || is_yaml_or_env(entry.path)) {
                 selection.add_names(&text_or_empty(&self.root.join(entry.path), FILE_BYTES_MAX));
             }
             is_first = false;
@@ -156,6 +158,7 @@ impl Export {
     }
 
     fn write_entries(&self, git: &Git<'_>, entries: &[TreeEntry<'_>]) -> Result<bool, WriteError> {
+        // The folders come first. A new folder counts as written even if no file is missing.
         let n_folders = self.folders.borrow().len();
         for entry in entries {
             let path = Path::new(entry.path);
@@ -212,6 +215,10 @@ impl Export {
                 if is_internal || in_target.is_some() || place.is_symlink() {
                     continue;
                 }
+                // The commit lacks this path. If git's index has it, a checkout would delete it,
+                // unless it is formerly tracked: taken out of git, but kept on the host. The host's
+                // version of such a file is either in place, or was saved when git's version
+                // replaced it.
                 let formerly_tracked = self.formerly_tracked.get(&path);
                 if !self.tracked.has(&path) || formerly_tracked == Some(&HostContent::InPlace) {
                     Files::OWN.create_dirs(&self.root.join(&folder))?;

@@ -89,6 +89,8 @@ impl Links {
             match self.destination(link) {
                 Destination::Inside(path) => beneath.link(link, &self.copy.join(path))?,
                 Destination::Outside { to, .. } => {
+                    // The placeholder is named by the link's index in `escaping`. It exists only if
+                    // the link leads to a file on the host.
                     let place = self.placeholders.join(escaping.len().to_string());
                     if to.is_file() {
                         Files::OWN.write(&place, b"")?;
@@ -157,8 +159,9 @@ impl Links {
         }
     }
 
-    /// Refuses a `named` file that lies behind a link out of the tree: compose would silently skip
-    /// an optional one. `mounted` paths may lie anywhere.
+    /// Refuses a file that the compose files have `named`, if it lies behind a link out of the
+    /// tree. Compose would silently skip such a file if it is optional. `mounted` paths may lie
+    /// anywhere.
     ///
     /// # Errors
     /// `leads_outside`.
@@ -202,6 +205,8 @@ fn follow(
     top: &Path,
     mut target_of: impl FnMut(&Path) -> Option<PathBuf>,
 ) -> Destination {
+    // `here` is the path walked so far, and `ahead` a stack of the components still to walk. `link`
+    // is the last link passed, which is blamed if the walk leaves the tree.
     let (mut here, mut ahead) = (PathBuf::new(), Vec::new());
     let mut link = path.to_path_buf();
     let mut n_links = 0;
@@ -224,6 +229,8 @@ fn follow(
         if n_links > LINKS_MAX {
             return escape(link.clone(), &top.join(link), &ahead);
         }
+        // An absolute target in the tree restarts the walk at the root. A relative one goes on from
+        // the folder of the link.
         let within = match target.strip_prefix(top) {
             Ok(within) => {
                 here.clear();

@@ -56,8 +56,10 @@ pub fn follow_host_links(export: &Export, files: &BTreeSet<PathBuf>) -> Result<b
     Ok(has_changed)
 }
 
-/// The shortest start of `path` that lies in the working tree under another name, and its real
-/// path. `None` unless `path` leads to a file of the commit that way.
+/// Finds the part of `path` that is another name for a place in the working tree, and returns it
+/// with its real path. With `/opt/stacks -> /srv/stacks`, that part of `/opt/stacks/shop/app.env`
+/// is `/opt/stacks`. The shortest such part is taken. Returns `None` unless `path` leads to a file
+/// of the commit that way.
 fn alias_of_worktree<'p>(export: &Export, path: &'p Path) -> Option<(&'p Path, PathBuf)> {
     if path.starts_with(&export.top) || normal(path) != path {
         return None;
@@ -88,8 +90,9 @@ pub fn bypassed(export: &Export, files: &BTreeSet<PathBuf>) -> BTreeSet<PathBuf>
     bypassed
 }
 
-/// Returns true for a path of the working tree that only the export links to a file of the commit,
-/// as it does for an `encrypted_env`.
+/// Returns true if `file` is a path of the working tree, and the export has a link to a file of the
+/// commit in its place. With `encrypted_env`, the export has such a link from `.env` to
+/// `.env.sops`.
 fn has_stand_in(export: &Export, file: &Path) -> bool {
     let target = export.surroundings.place(file).read_link();
     file.starts_with(&export.top)

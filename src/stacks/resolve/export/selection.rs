@@ -108,6 +108,7 @@ impl Selection {
     /// Returns true if a name seen so far may refer to the file at `path`.
     pub fn includes(&self, path: &str) -> bool {
         let name = file_name(path);
+        // `add_names` splits a name such as `my app.txt` into pieces, so each piece must be known.
         let mut parts = name.split(SEPARATORS).map(|part| part.trim_start_matches(['-', '?', '+']));
         self.patterns.len() > PATTERNS_MAX
             || parts.all(|part| part.is_empty() || self.names.contains(part))

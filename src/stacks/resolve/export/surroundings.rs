@@ -20,6 +20,7 @@ use crate::sys::threads::mutex::locked;
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
 pub struct Surroundings {
+    /// The root of the mirror.
     space: PathBuf,
     /// The paths of the host that were relinked, each with its real path.
     aliases: Mutex<BTreeMap<PathBuf, PathBuf>>,

@@ -14,7 +14,7 @@ use crate::problem::Problem;
 use crate::stacks::resolve::export::surroundings::Surroundings;
 use crate::sys::disk::path::normal;
 
-/// A scope whose variables lead into the export.
+/// The arguments for compose (its scope), changed so that variables lead into the export.
 pub(crate) struct Detour {
     /// The arguments for compose. They are valid as long as the detour lives.
     pub scope: Scope,
@@ -33,8 +33,9 @@ impl Detour {
         !self.env_files.is_empty()
     }
 
-    /// Redirects `PWD`, and every variable whose value begins the path of a `bypassed` file, which
-    /// is a tracked file that compose would read in the working tree.
+    /// Points `PWD` at the export. Does the same for `HOME` and any other variable whose value is
+    /// the start of a `bypassed` path. Those are the tracked files that compose would read in the
+    /// working tree. `mirror` translates paths of the host into those of the export.
     ///
     /// # Errors
     /// Fails if no file can be written below `temp`.

@@ -65,7 +65,7 @@ pub struct FileScan<'a> {
     pub on_lead: &'a dyn Fn(Lead<'_>),
 }
 
-/// Where the files of a stack lead compose.
+/// What the scan reports to its caller: a place to which the files of a stack lead compose.
 #[derive(Clone, Copy)]
 pub enum Lead<'p> {
     /// To this path, which need not exist.
@@ -83,7 +83,8 @@ pub struct NamedFiles {
     pub files: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
-/// Files that compose merges: those of the stack, of an include, or of an `extends` template.
+/// A group of files that compose merges: those of the stack, of one include, or of one `extends`
+/// template. The scan goes from part to part.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Part {
     files: Vec<PathBuf>,
@@ -93,7 +94,8 @@ struct Part {
     has_own_variables: bool,
     /// The files that set its variables; the last one wins.
     env_files: Vec<PathBuf>,
-    /// The service used as a template and the service that extends it. `None` means all services.
+    /// For `extends`: the compose service that is the template, and the one that extends it. Only
+    /// the template is followed then. With `None`, all compose services in the files are.
     template: Option<(String, String)>,
 }
 
@@ -168,21 +170,23 @@ impl FileScan<'_> {
             (NamedFiles::default(), Texts::new(), BTreeSet::new());
         let first = Part::of_stack(&self.scope);
         self.reach(&first, ".env", "", &mut found);
-        let mut open = vec![first];
-        while !open.is_empty() {
+        let mut pending = vec![first];
+        // Each round lets compose parse the pending parts in one call, and queues the includes and
+        // templates that they name. Special files, such as FIFOs, are refused before that.
+        while !pending.is_empty() {
             found.refuse_special()?;
-            if let Parsing::Failed(copy) = self.load_documents(&open, &mut texts)? {
+            if let Parsing::Failed(copy) = self.load_documents(&pending, &mut texts)? {
                 if authors == Authors::Contained {
                     return Err(self.unparsed(&copy)?);
                 }
                 (self.on_lead)(Lead::Unknown);
                 return Ok(found);
             }
-            for part in std::mem::take(&mut open) {
+            for part in std::mem::take(&mut pending) {
                 if seen.insert(part.clone()) {
-                    open.extend(self.follow(&part, &texts, &mut found));
+                    pending.extend(self.follow(&part, &texts, &mut found));
                 }
-                if seen.len() + open.len() > PARTS_MAX {
+                if seen.len() + pending.len() > PARTS_MAX {
                     return Err(inconclusive(&self.scope, "they lead to too many others"));
                 }
             }
@@ -197,17 +201,18 @@ impl FileScan<'_> {
         let known = part.files.iter().map(|file| (file.clone(), part.has_own_variables));
         for document in known.filter_map(|key| texts.get(&key)).flatten() {
             for (name, service) in document["services"].as_object().into_iter().flatten() {
-                let user = match &part.template {
+                // The files of a template count for the compose service that extends it.
+                let needed_by = match &part.template {
                     None => name,
-                    Some((used, user)) if used == name => user,
+                    Some((used, needed_by)) if used == name => needed_by,
                     Some(_) => continue,
                 };
                 for key in ["env_file", "label_file"] {
                     for file in paths(&service[key]) {
-                        self.reach(part, &file, user, found);
+                        self.reach(part, &file, needed_by, found);
                     }
                 }
-                next.extend(self.template(part, &service["extends"], user, found));
+                next.extend(self.template(part, &service["extends"], needed_by, found));
             }
             for include in document["include"].as_array().into_iter().flatten() {
                 next.push(self.included(part, include, found));
@@ -221,20 +226,21 @@ impl FileScan<'_> {
         &self,
         part: &Part,
         extends: &Value,
-        user: &str,
+        needed_by: &str,
         found: &mut NamedFiles,
     ) -> Vec<Part> {
-        let Some(used) = extends.as_str().or(extends["service"].as_str()) else {
+        let Some(template_name) = extends.as_str().or(extends["service"].as_str()) else {
             return Vec::new();
         };
-        if part.has_own_variables && used.contains('$') {
+        // The template is named by a variable of an include, whose value compose does not reveal.
+        if part.has_own_variables && template_name.contains('$') {
             (self.on_lead)(Lead::Unknown);
         }
-        let template = Some((plain(used), user.to_owned()));
+        let template = Some((plain(template_name), needed_by.to_owned()));
         let Some(file) = extends["file"].as_str() else {
             return vec![Part { template, ..part.clone() }];
         };
-        let files = self.reach(part, &plain(file), user, found).into_iter();
+        let files = self.reach(part, &plain(file), needed_by, found).into_iter();
         let parts = files.map(|file| Part {
             folder: file.parent().map(Path::to_path_buf).unwrap_or_default(),
             files: vec![file],
@@ -249,6 +255,8 @@ impl FileScan<'_> {
         let names = paths(include).into_iter();
         let files: Vec<PathBuf> =
             names.flat_map(|file| self.reach(part, &file, "", found)).collect();
+        // Relative paths in an include start from its `project_directory`, or else from the folder
+        // of its first file.
         let beside = files.first().and_then(|file| file.parent()).unwrap_or(&part.folder);
         let folder = match include["project_directory"].as_str().map(plain) {
             Some(folder) => {
@@ -257,6 +265,8 @@ impl FileScan<'_> {
             }
             None => beside.to_path_buf(),
         };
+        // Its variables come from its `env_file`, or else from the `.env` in that folder. The env
+        // files of the including part come last, and so win.
         let env_files = paths(&include["env_file"]);
         let mut inner =
             Part { files, folder, has_own_variables: true, env_files: Vec::new(), template: None };
@@ -267,22 +277,30 @@ impl FileScan<'_> {
         // Duplicates are dropped so that the scan of files that include each other ends.
         inner.env_files.retain(|file| !part.env_files.contains(file));
         inner.env_files.extend_from_slice(&part.env_files);
-        let is_alike = env_files.is_empty()
+        // An include adds no variables if it names no env file and has no `.env` of its own.
+        let shares_variables = env_files.is_empty()
             && (inner.folder == self.scope.directory || !inner.folder.join(".env").exists());
-        inner.has_own_variables = part.has_own_variables || !is_alike;
+        inner.has_own_variables = part.has_own_variables || !shares_variables;
         inner
     }
 
     /// Records the paths that `name` may refer to, and returns those that are files. There can be
     /// several, because versions of compose differ in the base of a relative path. `user` is the
     /// compose service that needs the file, or empty for all.
-    fn reach(&self, part: &Part, name: &str, user: &str, found: &mut NamedFiles) -> Vec<PathBuf> {
+    fn reach(
+        &self,
+        part: &Part,
+        name: &str,
+        needed_by: &str,
+        found: &mut NamedFiles,
+    ) -> Vec<PathBuf> {
         // Compose does not reveal the values of an include's own variables. A name that uses one
         // counts as reaching `/`, and the scan goes on with a best guess.
         let is_guess = part.has_own_variables && name.contains('$');
         let guess = if is_guess { interpolated(name, &part.variables(&self.scope)) } else { None };
         let name = guess.as_deref().unwrap_or(name);
         let mut outside = Vec::new();
+        // A relative name may start from the folder of a file, of the part or of the stack.
         let beside = part.files.iter().filter_map(|file| file.parent());
         let folders = beside.chain([part.folder.as_path(), &self.scope.directory]);
         let mut places: BTreeSet<PathBuf> =
@@ -293,10 +311,11 @@ impl FileScan<'_> {
             let home = self.scope.home.clone().unwrap_or_else(home);
             places.insert(normal(&home.join(rest.trim_start_matches('/'))));
         }
+        // Report each place, so that the caller can put the file there, and then see where it ends.
         let mut existing = Vec::new();
         for place in places.into_iter().filter(|place| place != Path::new("/dev/null")) {
             (self.on_lead)(Lead::To(&place));
-            found.files.entry(place.clone()).or_default().insert(user.to_owned());
+            found.files.entry(place.clone()).or_default().insert(needed_by.to_owned());
             match fs::canonicalize(&place) {
                 Ok(end) => {
                     outside.extend((!end.starts_with(&self.root)).then_some(end));
@@ -313,13 +332,15 @@ impl FileScan<'_> {
         }
         for path in outside {
             let path = path.to_string_lossy().into_owned();
-            found.outside.entry(user.to_owned()).or_default().insert(path);
+            found.outside.entry(needed_by.to_owned()).or_default().insert(path);
         }
         existing
     }
 
     /// Lets compose parse the files of `parts` that are not in `texts`.
     fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<Parsing, Problem> {
+        // Build the dummy compose file, with one numbered `x-` key for each YAML document. `keys`
+        // has the file that each number belongs to.
         let mut yaml = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
         let mut keys = Vec::new();
         for part in parts {
@@ -352,7 +373,8 @@ impl FileScan<'_> {
             let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
                 return Ok(Parsing::Failed(copy));
             };
-            // Paths may contain the name of the project, which `name_line` can miss.
+            // A path may use the project's name as a variable. If a file sets a name that
+            // `name_line` has missed, compose has filled in the wrong one.
             let has_other_name =
                 |it: &Value| it["name"].is_string() && it["name"] != output["name"];
             let may_name = self.scope.project.is_none() && self.scope.files.contains(&key.0);
@@ -364,7 +386,9 @@ impl FileScan<'_> {
         Ok(Parsing::Done)
     }
 
-    /// The stack's `name:` line, unless the scope names the project. Paths may contain the name.
+    /// The stack's `name:` line for the dummy compose file, since a path may use the project's name
+    /// as a variable. Empty if the scope names the project, or no file has a plain line of that
+    /// kind.
     fn name_line(&self) -> String {
         let mut files = self.scope.files.iter().rev().filter(|_| self.scope.project.is_none());
         let line = files.find_map(|file| {

@@ -49,6 +49,10 @@ impl ScannedFiles {
 
 impl Resolver<'_> {
     /// The stamps of the untracked files that compose read, or would have read if they existed.
+    ///
+    /// Three searches contribute. inotify has seen compose open the `opened` files. The `named`
+    /// files occur in the text of the compose files, and the `scanned` ones were found by following
+    /// those files before compose ran.
     pub(crate) fn stamps(
         &self,
         export: &Export,
@@ -58,6 +62,7 @@ impl Resolver<'_> {
         scanned: ScannedFiles,
         model: &Value,
     ) -> Vec<(PathBuf, Stamp)> {
+        // Mounted files are left out at first. A container may open or change them at any time.
         let mounted = referenced_files::mounted(model);
         let mut paths = referenced_files::without_mounted(&opened.untracked, model);
         let dotenv = self.git.top().join(spec.folder()).join(".env");
@@ -122,6 +127,7 @@ impl Resolver<'_> {
         opened: &Opened,
         named: &BTreeSet<PathBuf>,
     ) -> Option<SettingsPlaces> {
+        // These are the compose files that the stack's own files include or extend.
         let parts = opened.tracked.iter().map(PathBuf::from).filter(|it| {
             is_yaml(it) && named.contains(&self.git.top().join(it)) && !spec.files.contains(it)
         });

@@ -17,6 +17,7 @@ pub(crate) fn with_included(
 ) -> Vec<(PathBuf, String)> {
     let (mut unread, mut all) = (VecDeque::from(files.to_vec()), Vec::<(PathBuf, String)>::new());
     while let Some(file) = unread.pop_front().filter(|_| all.len() < FILES_MAX) {
+        // Only files inside the repository are read, and each only once.
         if file.is_relative()
             && !file.starts_with("..")
             && all.iter().all(|(known, _)| *known != file)

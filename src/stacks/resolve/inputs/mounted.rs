@@ -18,8 +18,9 @@ use crate::sys::disk::path::normal;
 pub(crate) struct MountedPaths {
     /// All of them, except the root of the repository.
     pub all: BTreeSet<String>,
-    /// The links and the end of each path that does not name its file directly. The key is the path
-    /// in the repository, or else the text in the model.
+    /// For each mount that does not name its file directly, the links on its way and the path at
+    /// which it ends. The key is the mounted path in the repository. If the mount is not written as
+    /// such a path, the key is its text in the model.
     pub behind: BTreeMap<String, BTreeSet<String>>,
     /// True if a container mounts the root, whose files follow the branch without a recreate.
     pub has_root: bool,
@@ -28,8 +29,11 @@ pub(crate) struct MountedPaths {
 impl MountedPaths {
     /// Collects the paths of a model whose project directory is `folder`, in the tree at `top`.
     pub fn of(model: Model<'_>, export: &Export, folder: &Path, top: &Path) -> MountedPaths {
+        // First the paths that are written as paths in the working tree, and the links behind them.
         let mut all = model.all_mounted(top);
         let (mut behind, mut has_root) = (export.link_chains(&all), false);
+        // Any other source may still lead into the tree: through a link of the host, as the root
+        // itself, or as the `seccomp=FILE` of `security_opt`.
         for (_, service) in model.services() {
             let sources = model.host_sources(service).into_iter();
             for source in sources.filter(|text| inside(text, top).is_none()) {

@@ -53,6 +53,7 @@ impl Resolver<'_> {
         let scope = Scope { project: Some(model.project().to_owned()), ..detour.scope.clone() };
         let NamedFiles { outside: mut reached, files } =
             self.with_scan(export, scope, |scan| scan.reached())?;
+        // Note for each compose service the files that compose takes from the host, not the commit.
         let mut host_inputs = Reached::new();
         for (file, users) in files {
             let Some(path) = export.host_input(&file, &self.state_dir) else { continue };
@@ -60,6 +61,8 @@ impl Resolver<'_> {
                 host_inputs.entry(user).or_default().insert(path.to_string_lossy().into_owned());
             }
         }
+        // A path that a compose service asks for, such as a mount, may pass through a link of the
+        // commit. The end of that link counts as reached too.
         for (name, _) in model.services() {
             for end in asked_paths(model, name).filter_map(|path| resolved.linked.get(&path)) {
                 reached.entry(name.clone()).or_default().insert(end.clone());
@@ -76,28 +79,34 @@ impl Resolver<'_> {
         spec: &StackSpec,
         scope: &Scope,
     ) -> Result<(Detour, ScannedFiles), Problem> {
-        let (mut detour, mut seen) = (Detour::none(scope), BTreeSet::new());
+        let (mut detour, mut last_files) = (Detour::none(scope), BTreeSet::new());
         // For a contained service, a path through a link of the host must count as a host path. All
         // stacks share the export, so one such service turns relinking off for all of them.
         let follows_links = self.revision.services.iter().all(|one| one.contained.is_none());
         for _ in 0..SCANS_MAX {
             let files = self.checked_files(export, spec, &detour.scope)?;
+            // Two kinds of paths would lead compose to the old files in the working tree: those
+            // through a link of the host, and absolute ones (`bypassed`). Both are pointed at the
+            // export. The second kind is handled only if this scan has found other files than the
+            // last.
             let is_relinked = follows_links && needed::follow_host_links(export, &files)?;
             let bypassed = needed::bypassed(export, &files);
-            let is_redirected = files != seen && !bypassed.is_empty();
+            let is_redirected = files != last_files && !bypassed.is_empty();
             if is_redirected {
                 needed::redirect(export, &files, &bypassed)?;
                 detour.add(&bypassed, export.surroundings(), self.temp())?;
             }
+            // Write the missing files. If this round has changed nothing, the list is complete.
             if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {
                 let others = files.iter().filter(|file| !scope.files.contains(file));
                 let scanned = ScannedFiles::new(others, export);
-                // Compose would go on without an optional file that the host may well have.
+                // If renew runs in a container, a file may seem absent only because it is not
+                // mounted. Compose would go on without it if it is optional, so that is an error.
                 let mut absent = scanned.all.iter().filter(|it| !it.exists());
                 absent.try_for_each(|file| require_sight(file, Access::Read))?;
                 return Ok((detour, scanned));
             }
-            seen = files;
+            last_files = files;
         }
         let files: Vec<_> = spec.files.iter().map(|file| file.to_string_lossy()).collect();
         Err(Problem::setup(
@@ -107,7 +116,8 @@ impl Resolver<'_> {
         ))
     }
 
-    /// As [`FileScan::checked_files`].
+    /// As [`FileScan::checked_files`]. If the stack belongs to a `contained` service, compose files
+    /// that the scan cannot parse are an error.
     pub(crate) fn checked_files(
         &self,
         export: &Export,
@@ -116,8 +126,9 @@ impl Resolver<'_> {
     ) -> Result<BTreeSet<PathBuf>, Problem> {
         let mut contained = self.revision.services.iter().filter(|it| it.contained.is_some());
         let files = spec.files.iter().filter_map(|file| file.strip_prefix(self.git.base()).ok());
-        let is_theirs = contained.any(|service| files.clone().any(|file| service.may_read(file)));
-        let authors = if is_theirs { Authors::Contained } else { Authors::Trusted };
+        let is_contained =
+            contained.any(|service| files.clone().any(|file| service.may_read(file)));
+        let authors = if is_contained { Authors::Contained } else { Authors::Trusted };
         self.with_scan(export, scope.clone(), |scan| scan.checked_files(authors)).inspect_err(
             |_| {
                 // The path in the message may be the value of a secret variable.

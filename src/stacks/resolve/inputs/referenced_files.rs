@@ -49,6 +49,8 @@ pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTre
         for item in items(value.split(" #").next().unwrap_or_default()) {
             let Some(item) = interpolated(item, variables) else { continue };
             let item = item.trim().trim_start_matches("path: ").trim_matches(['"', '\'']);
+            // An item with a slash may be a path anywhere. A bare name counts only as the value of
+            // one of `KEYS`, or in a list below one.
             let is_path =
                 item.contains('/') || !item.is_empty() && (in_file_list || !key.is_empty());
             if is_path && !item.contains([' ', ':', '$']) {
@@ -128,6 +130,8 @@ fn variable<'v>(
     let name = at + 1..name_end(text, at + 1);
     let (operator, set) = (&text[name.end..end], variables.get(&text[name.clone()]));
     let filled = set.filter(|value| !value.is_empty());
+    // With a colon, an empty variable counts as unset. The number is the length of the operator,
+    // and is given if the text after the operator takes the variable's place.
     let (value, default) = match () {
         () if operator.starts_with(":-") => (filled, filled.is_none().then_some(2)),
         () if operator.starts_with(":+") => (None, filled.map(|_| 2)),

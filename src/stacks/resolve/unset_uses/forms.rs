@@ -67,9 +67,11 @@ pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec
                 },
             ))
         };
+        // The most demanding place of the variable decides.
         let form = files.iter().flat_map(Yaml::scalars).filter_map(|it| form_at(it, name)).max();
         likely.extend(stand_in(form.unwrap_or(Form::Path)));
-        // A variable that no compose file mentions is used by an env file, and may well be a port.
+        // The careful set keeps only the variables for which a path will do. It also has those that
+        // no compose file mentions, as numbers: an env file uses them, and they may well be ports.
         careful.extend(
             form.map_or(Some(Form::Number), |it| (it == Form::Path).then_some(it))
                 .and_then(stand_in),
@@ -84,16 +86,18 @@ pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec
 /// The form of stand-in that a YAML value needs for the variable `name`, or `None` if the value
 /// does not use that variable.
 fn form_at(Scalar { keys, value, .. }: &Scalar, name: &str) -> Option<Form> {
+    // Find the first `$NAME` or `${NAME`, and the text on either side of it.
     let mut uses =
         value.match_indices(name).map(|(at, _)| (&value[..at], &value[at + name.len()..]));
     let (before, after) = uses.find_map(|(before, after)| {
         let is_whole = !after.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
         Some((before.trim_end_matches('{').strip_suffix('$').filter(|_| is_whole)?, after))
     })?;
-    // The name of a compose service is no key of compose.
+    // Skip `services` and the name below it, since a compose service may be named like a key.
     let keys = keys.get(if keys.first()? == "services" { 2 } else { 0 }..)?;
     let is_below = |known: &[&str]| keys.iter().any(|key| known.contains(&key.as_str()));
     let is_port = is_below(&["ports"]);
+    // In `${IP}:80:80` the variable is an address. In `80/${PROTOCOL}` no made-up value works.
     let leads_port =
         is_port && before.is_empty() && after.replace(":-", "").matches(':').count() > 1;
     Some(if is_below(&NAMING) || is_port && before.ends_with('/') {

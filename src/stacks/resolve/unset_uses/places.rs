@@ -34,6 +34,7 @@ pub(super) fn find<'n>(
             _ if blank == filled => {}
             // A name without a value is passed on if it is set, and is never blank.
             (Value::Null, _) if pointer.starts_with(ENVIRONMENT) => {}
+            // A stand-in may also be part of a key, as in the name of a label.
             (Value::Object(old), Value::Object(new)) => {
                 for (key, value) in new {
                     let in_key = stand_ins.iter().filter(|(_, it)| key.contains(it.as_str()));
@@ -46,6 +47,7 @@ pub(super) fn find<'n>(
                     open.push((below(&pointer, key), &blank[key], value));
                 }
             }
+            // Lists of objects, such as mounts, are compared item by item, and other lists as text.
             (Value::Array(old), Value::Array(new))
                 if old.len() == new.len() && new.iter().all(Value::is_object) =>
             {
@@ -117,7 +119,8 @@ fn is_secret_place(pointer: &str) -> bool {
     pointer.starts_with("/secrets/") || pointer.rsplit(ends_part).next().is_some_and(names_secret)
 }
 
-/// Returns true if `text` uses the variable as `${NAME:-}` or `${NAME-}`, and never without a default.
+/// Returns true if `text` uses the variable, and always with an operator after its name, as in
+/// `${NAME:-}` or `${NAME-}`. What follows the operator is not checked.
 pub(super) fn has_only_blank_defaults(text: &str, name: &str) -> bool {
     let mut has_default = false;
     for reference in text.split('$').skip(1) {

@@ -80,6 +80,7 @@ impl Phase {
                     // even if another compose service that is allowed uses the same image.
                     let desired = &job.plan.target.desired;
                     not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
+                    // Fail before the build if one of the names cannot be a tag.
                     job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
                     let pulls = Pulls::new(job.base_pulls(), UnavailableImages::new());
                     Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
@@ -89,6 +90,7 @@ impl Phase {
                     Phase::Queued(job.bases(&failed, before, record)?, cx.clients.clock.monotonic())
                 }
                 Phase::Queued(bases, since) => {
+                    // The builder is a lock, which lets only one build run at a time.
                     let Some(builder) = take_builder(cx)? else {
                         return Err(Halt::keep_waiting(
                             cx.clients.clock,
@@ -142,6 +144,7 @@ impl BuildJob<'_> {
         let mut jobs = PullJobs::new();
         let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return jobs };
         let Some(service) = self.plan.target.desired.service(key) else { return jobs };
+        // The filter leaves out the bases that renew builds itself.
         for (name, _) in
             self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
         {
@@ -165,10 +168,13 @@ impl BuildJob<'_> {
     ) -> Result<Bases, Problem> {
         let (mut bases, pulled) = (Bases::default(), self.base_pulls());
         for (name, own) in self.sources.bases_of(self.reference) {
+            // `own` is set if renew builds this base too. `names` are its id and digests.
             let fact = self.fact(own.unwrap_or(name));
             let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
+                // This run has built the base. If that failed, this build fails too.
                 (Some(built), _) => BTreeSet::from([built.clone()?]),
-                // The builder fetches an image for another processor by itself.
+                // The builder fetches an image for another processor by itself. The digest that the
+                // registry has named (`meant`) stands for it.
                 (None, Some(problem)) if problem.cause == Cause::ImagePlatform => {
                     fact.into_iter().filter_map(|fact| fact.meant.clone()).collect()
                 }
@@ -176,6 +182,8 @@ impl BuildJob<'_> {
                     let message =
                         format!("{} needs its base image: {}", self.reference, problem.message);
                     let problem = problem.clone().with_message(message);
+                    // The failed pull ends the build if the base is known to exist, here or in its
+                    // registry, or if the host is at fault. Otherwise the builder gets its chance.
                     if fact.is_some_and(|it| it.local_id.is_some() || it.meant.is_some())
                         || problem.cause.owner() == Owner::Host
                     {
@@ -184,6 +192,7 @@ impl BuildJob<'_> {
                     bases.missing.get_or_insert(problem);
                     continue;
                 }
+                // The base has just been pulled.
                 (None, None) if pulled.iter().any(|job| job.reference == *name) => {
                     let image = record_pull_time(
                         self.scope,
@@ -203,8 +212,9 @@ impl BuildJob<'_> {
         Ok(bases)
     }
 
-    /// Stores the private names that the build will use, and tags the `bases` that renew has built
-    /// with theirs. Returns the private name of the image, and those of these bases.
+    /// Writes the private names that the build will use into the record. Also tags each of the
+    /// `bases` that renew has built with its private name. Returns the private name of the image,
+    /// and those of these bases.
     fn name_privately(
         &self,
         bases: &BaseImages,
@@ -244,6 +254,8 @@ impl BuildJob<'_> {
             Some(_) | None => None,
         };
         let id = same.as_ref().unwrap_or(&new).as_str();
+        // `pulled` lists the images that renew has pulled or built, and so may prune. An unchanged
+        // image that somebody else has made stays off that list.
         if same.is_none() || record.images.pulled.contains_key(id) {
             let names = self.public_names(source);
             record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));

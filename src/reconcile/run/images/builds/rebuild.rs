@@ -53,9 +53,13 @@ impl Rebuild {
         record: &Record,
     ) -> Result<Vec<Rebuild>, Problem> {
         let mut all: Vec<Rebuild> = Vec::new();
+        // Only an action that creates containers (`makes`) needs the image. An inner run that heals
+        // or rolls back during another build (`is_beside_build`) rebuilds nothing.
         for key in
             plan.actions.iter().filter(|it| it.makes() && !scope.is_beside_build()).map(Action::key)
         {
+            // The compose service is planned from its release and not from git. The record knows
+            // how its image was built, and neither a registry nor this host has that image.
             if let Some(past) = record.service(&key).filter(|_| !plan.target.follows_git(&key))
                 && let Some(lost) = record.images.build_of(&past.image, &past.image_id)
                 && let Some((stack, _)) = declared(&plan.target.effective_stacks().list, &key)
@@ -63,6 +67,7 @@ impl Rebuild {
                 && record.images.pullable(past).is_none()
                 && !is_here(scope.cx.clients, &lost.id)?
             {
+                // Try the commit of that build first, then the commit of the record.
                 let mut commits =
                     [&lost.commit, &record.commit].into_iter().filter(|id| !id.is_empty());
                 all.extend(
@@ -93,6 +98,7 @@ impl Rebuild {
         sources.get_own(reference).filter(|source| source.recipe.parts == lost.parts)?;
         let queue: VecDeque<String> =
             sources.in_order([reference].into_iter()).into_iter().cloned().collect();
+        // If the service is limited by `contained`, the old commit must keep to those limits too.
         let is_allowed = contained.as_ref().is_none_or(|limits| {
             let mut all = queue.iter().filter_map(|it| sources.get_own(it));
             limits.allows(&Ask::All(Whole::Build))
@@ -111,7 +117,8 @@ impl Rebuild {
         })
     }
 
-    /// Continues the builds, and puts the new image in the place of the lost one. Returns a note of that.
+    /// Continues the builds, and puts the new image in the place of the lost one. Returns a note of
+    /// that for the report.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
@@ -132,6 +139,7 @@ impl Rebuild {
                 self.queue.pop_front();
                 continue;
             }
+            // The builder is a lock, which lets only one build run at a time.
             let Some(builder) = take_builder(cx)? else {
                 return Err(Halt::keep_waiting(cx.clients.clock, self.since, WaitReason::Build));
             };

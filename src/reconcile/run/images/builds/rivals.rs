@@ -11,11 +11,13 @@ use crate::stacks::stack::Stacks;
 use crate::stacks::stack::builds::Sources;
 
 /// Fails if there is a rival in this service, or in another that has recorded a build under the
-/// name. A run calls this while it holds the builder, so of two new services the first has recorded
-/// its image by the time the second is checked.
+/// name. A run calls this while it holds the lock that allows one build at a time. So of two new
+/// services, the first has recorded its image by the time the second is checked.
 pub fn refuse(scope: RunScope<'_>, sources: &Sources<'_>, reference: &str) -> Result<(), Problem> {
     let (cx, Some(source)) = (scope.cx, sources.get_own(reference)) else { return Ok(()) };
     let mut others = cx.config.here().filter(|other| other.name != scope.service.name);
+    // A rival in this service is known already. The compose files of another service are resolved
+    // only if its record has a build of this name.
     let rival = source.rival.as_ref().map(|key| key.service.clone()).or_else(|| {
         others.find_map(|other| {
             cx.state

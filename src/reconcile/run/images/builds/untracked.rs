@@ -23,10 +23,12 @@ pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
         paths.iter().filter(|(part, _)| *part == CONTEXT || part.starts_with(MORE_CONTEXTS))
     {
         let mut untracked = git::objects::tracked::untracked(cx.git, context).ok()?;
+        // renew's own state directory may lie in the context, and is not worth a note.
         untracked.retain(|path| !cx.state.root().starts_with(scope.top().join(path)));
         if untracked.is_empty() {
             continue;
         }
+        // The recipe may name an ignore file, which applies only to the main context.
         let usual = Path::new(context).join(".dockerignore").to_string_lossy().into_owned();
         let own = paths.get(OWN_IGNORE).or(paths.get("dockerignore")).filter(|_| part == CONTEXT);
         let rules =
