@@ -27,7 +27,7 @@ use crate::sys::env;
 use crate::sys::exec::Cancel;
 use crate::sys::sha256::sha256;
 use crate::sys::time::clock::Clock;
-pub(crate) use forecast::SlotForecast;
+pub(crate) use forecast::SlotOutlook;
 use refusal::SlotError;
 pub(crate) use refusal::TURN_MAX;
 use server::SlotServer;

@@ -13,7 +13,7 @@ use chrono::{DateTime, Utc};
 use crate::clients::{Clients, LookupFailure};
 use crate::decide::plan::{Action, DangerKind, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
-use crate::lease::SlotForecast;
+use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::secrets::hide;
@@ -96,7 +96,7 @@ pub struct ServiceReport {
     /// Findings that need no action; `None` if the run ended before it observed.
     pub remarks: Option<Remarks>,
     /// In the plan of a push, the state of the lease.
-    pub lease: Option<SlotForecast>,
+    pub lease: Option<SlotOutlook>,
 }
 
 /// The time without a running container that a run has caused or ended.

@@ -14,7 +14,7 @@ use super::table::Table;
 use super::untrusted_text::{self, one_line};
 use crate::config::hints;
 use crate::decide::plan::{Action, Reason, Step};
-use crate::lease::SlotForecast;
+use crate::lease::SlotOutlook;
 use crate::problem::Cause;
 use crate::reconcile::{Outcome, Report, ServiceReport, bytes};
 use crate::stacks::source::target::short;
@@ -62,7 +62,7 @@ struct ServicePart<'r> {
     notes: &'r [String],
     /// The state of its lease, only in the answer to `renew push --plan`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    lease: Option<&'r SlotForecast>,
+    lease: Option<&'r SlotOutlook>,
 }
 
 #[derive(Serialize)]

@@ -15,7 +15,7 @@ use crate::cli::printing::{last_output, output};
 use crate::cli::sync::{EXIT_ENGINE, EXIT_REFUSED};
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Reason, Step};
-use crate::lease::SlotForecast;
+use crate::lease::SlotOutlook;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostChoice, HostResult, Rollout, n_reached};
@@ -147,7 +147,7 @@ fn foreseen_code(plan: &Value) -> u8 {
 /// The refusal of a lease that would stop the push of a plan. A holder is no obstacle if the push has
 /// `reached` it by then, and ends its change.
 fn lease_refusal(plan: &Value, reached: &[&Value]) -> Option<StoredProblem> {
-    let forecast = |service: &Value| SlotForecast::deserialize(&service["lease"]).ok();
+    let forecast = |service: &Value| SlotOutlook::deserialize(&service["lease"]).ok();
     // A fix frees the slot even if it then waits for a window.
     let keeps_slot = |reason: Reason| reason.puts_off() && reason != Reason::Deferred;
     let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(keeps_slot);

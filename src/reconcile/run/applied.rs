@@ -10,7 +10,7 @@ use crate::decide::settings::Block;
 use crate::decide::snapshots::DataTies;
 use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::{Container, ContainerId, State};
-use crate::lease::SlotForecast;
+use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
@@ -63,7 +63,7 @@ pub struct Applied {
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
     /// In a preview, whether this host would get a slot of the lease by which hosts take turns.
-    pub slot: Option<SlotForecast>,
+    pub slot: Option<SlotOutlook>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The compose services that had come up well before their soak, the time for which new

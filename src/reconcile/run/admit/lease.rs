@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use crate::config::LeaseUrl;
 use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
-use crate::lease::{Slot, SlotForecast, TURN_MAX};
+use crate::lease::{Slot, SlotOutlook, TURN_MAX};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -58,7 +58,7 @@ pub fn take(
 
 /// Predicts [`take`] for a preview. The plan is not cut down if the slot is taken, because the same
 /// push may first reach the host that holds the slot, and free it.
-pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotForecast, Problem> {
+pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotOutlook, Problem> {
     let acting = under_slot(plan, record, &[]);
     let mut forecast = slot(scope).foresee(acting.is_some())?;
     // A service that is down changes without a slot if the server cannot be asked.
