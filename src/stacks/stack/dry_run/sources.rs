@@ -108,7 +108,7 @@ pub(super) fn own_keys(scalar: &Scalar) -> impl Iterator<Item = &str> {
 pub(super) fn finding(file: &Path, line: Option<usize>, problem: ValueError) -> Diagnostic {
     let for_file = Diagnostic::of_file(file, problem);
     match line {
-        Some(line) => Diagnostic { line, extent: Extent::Place, ..whole },
+        Some(line) => Diagnostic { line, extent: Extent::Place, ..for_file },
         None => for_file,
     }
 }
