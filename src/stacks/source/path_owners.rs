@@ -116,12 +116,10 @@ impl Ownership {
         git: &Git<'_>,
         state: &StateDir,
     ) -> Ownership {
-        let mut ownership = Ownership { config: config_path(config, git), ..Ownership::default() };
+        let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         // Services that were removed from renew.json may still have containers, whose files must
         // not change. `left_running` lists those that an earlier pass has noted.
-        ownership
-            .kept
-            .extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
+        all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
         // Find further removed services by comparing the configuration with the stored list of
         // service names. A service that goes on under a new name (its heir) is not among them.
         let former = known_services::former_with_heirs(
@@ -135,23 +133,21 @@ impl Ownership {
         for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
             let record = state.record(name).unwrap_or_default();
             writable.add_recorded(name, &record, git.top());
-            ownership
-                .kept
-                .extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+            all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
         // Now add the configured services that are meant for this host.
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
             if !record.quarantine.is_empty() {
-                ownership.set_failed(name, failed_files(name, &record));
+                all.set_failed(name, failed_files(name, &record));
             }
-            ownership.add_parents(name, &record);
+            all.add_parents(name, &record);
             // Count all that the current release mounts as used. After a rollback, that may include
             // files which the branch no longer has.
             let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned());
             let mounted = BTreeSet::from_iter(mounted);
-            ownership.add(name, mounted.clone());
+            all.add(name, mounted.clone());
             mounted_by_release.insert(name, mounted);
             writable.add_recorded(name, &record, git.top());
             let Record { mut paths, projects, attempts, left, .. } = record;
@@ -165,34 +161,25 @@ impl Ownership {
                     mounts.iter().filter(|it| it.writable).map(|it| real(it.source.as_ref()));
                 writable.add(name, sources, git.top());
             }
-            ownership.add(name, paths);
+            all.add(name, paths);
             // Enter the service as an owner of its compose services: those of its current release,
             // then its orphans (`left`), then those with an unverified change (`attempts`).
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut ownership.recorded)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
                 }
             }
             for (project, past) in left {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut ownership.left)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    Arc::make_mut(&mut all.left).entry(key).or_default().push(name.to_owned());
                 }
             }
             for (project, services) in attempts {
                 for compose_service in services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut ownership.begun)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    Arc::make_mut(&mut all.begun).entry(key).or_default().push(name.to_owned());
                 }
             }
         }
@@ -208,7 +195,7 @@ impl Ownership {
         writable.add_former(written, |service, path| {
             mounted_by_release.get(service).is_some_and(|mounted| covers(mounted, path))
         });
-        Ownership { writable: Arc::new(writable), ..ownership }
+        Ownership { writable: Arc::new(writable), ..all }
     }
 
     /// Returns a copy for a run of `service` that checks out no file. It lacks the paths that other
