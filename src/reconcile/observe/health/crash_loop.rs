@@ -76,9 +76,12 @@ pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Ut
     log.is_loop(phase, soak, now)
 }
 
-/// Brings the `known` exit log of a container up to date. Without such a log, the exits that the
-/// engine has forgotten may be of any age, and are left out. Asks the engine only if the container
-/// has restarted since the log was made. Here a *run* lasts from one start to the next exit.
+/// Brings the `known` exit log of a container up to date with its inspection (`seen`), or begins a
+/// log. Asks the engine only if the container has restarted since the log was made.
+///
+/// Here a *run* lasts from one start of the container to its next exit. Besides the exits, a log
+/// says where it ends: `restarts` is the engine's restart count at that point, `began` is the start
+/// of the first run whose exit it lacks, and `until` is a time at which that run had not ended.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -90,7 +93,9 @@ pub fn exits(
     let is_known = known.is_some();
     let mut log = known.unwrap_or_else(|| ExitLog::since(seen.created.unwrap_or_default(), 0));
     if seen.restart_count < log.restarts {
-        // A start by hand has reset the count.
+        // A start by hand has reset the engine's count, so the log counts from zero too. So does
+        // `before_soak`: the restarts up to the end of the soak (the watch right after a
+        // deployment), which later checks subtract so as not to blame a container for its start.
         (log.restarts, log.before_soak) = (0, 0);
     }
     let new_restarts = seen.restart_count - log.restarts;
@@ -100,12 +105,13 @@ pub fn exits(
     let times = seen.started_at.zip(seen.finished_at).filter(|_| has_news);
     let Some((started, ended)) = times else { return Ok(log) };
 
-    // Read the runs that the log lacks from the engine's events. Only those that ended by
-    // themselves are exits; the others were stopped on purpose.
+    // `started` and `ended` are the container's latest start and latest exit. Read the runs before
+    // that start from the engine's events, and keep those that come after the end of the log. Only
+    // those that ended by themselves are exits; the others were stopped on purpose.
     let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
     runs.retain(|run| run.ended > log.until && run.started.is_none_or(|at| at >= log.began));
     let (stopped, self_ended): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
-    let mut remembered = Vec::from_iter(self_ended.iter().map(|run| SeenExit {
+    let mut detailed = Vec::from_iter(self_ended.iter().map(|run| SeenExit {
         began: run.started,
         at: run.ended,
         ending: run.exit_code.map_or(Ending::Unseen, ending_by),
@@ -113,19 +119,29 @@ pub fn exits(
     // While a container waits for its restart, the inspection still has its exit code.
     if seen.state == State::Restarting {
         let ending = ending_by(seen.exit_code);
-        remembered.push(SeenExit { began: Some(started), at: ended, ending });
+        detailed.push(SeenExit { began: Some(started), at: ended, ending });
     }
-    // The restart count decides how many exits are new. The events supply the details of the latest
-    // ones, and the rest are entered as `lost`.
-    let older =
-        remembered.len().saturating_sub(usize::try_from(new_restarts).unwrap_or(usize::MAX));
-    // After a stop by hand all remembered exits are kept, since the count lacks those before it.
-    let remembered = &remembered[if stopped.is_empty() { older } else { 0 }..];
-    let lost = new_restarts.saturating_sub((remembered.len() + stopped.len()) as u64);
-    log.extend(lost, remembered, ended);
+    // `detailed` now has the exits that the engine can still describe, oldest first. But it is the
+    // restart count that says how many exits are new, and the two numbers may differ.
+    //
+    // With 3 detailed exits and 2 new restarts, the oldest exit is surplus and is skipped. After a
+    // stop by hand none is skipped, since the count was reset and lacks the exits before the stop.
+    let surplus =
+        detailed.len().saturating_sub(usize::try_from(new_restarts).unwrap_or(usize::MAX));
+    let new_exits = &detailed[if stopped.is_empty() { surplus } else { 0 }..];
+    // With 2 detailed exits and 5 new restarts, the engine has forgotten 3 exits. A stopped run is
+    // taken to explain one restart too. `extend` enters the forgotten exits first, at estimated
+    // times that it spreads evenly from the end of the log.
+    let forgotten = new_restarts.saturating_sub((new_exits.len() + stopped.len()) as u64);
+    log.extend(forgotten, new_exits, ended);
+    // A new log reaches back to the creation of the container, so its forgotten exits may be a
+    // minute or a month old. Drop them again, so that guessed times cannot suggest a crash loop.
     if !is_known {
-        log.keep_last(remembered.len());
+        log.keep_last(new_exits.len());
     }
+    // The log now ends where the next run to be logged begins: at `started` if the container is up,
+    // and no earlier than `ended` if it waits for its restart. That run may end at any moment, so
+    // `until` gets the same time, and the next call picks up every exit after it.
     let began = started.max(ended);
     Ok(ExitLog { restarts: seen.restart_count, began, until: began, ..log })
 }

@@ -11,6 +11,16 @@
 //! stack, as `compose.yml` does. A file is "unmoved" while the working tree does not have it as the
 //! target does. `Moving` says which files may move forward: none, or all but those of the compose
 //! services that wait or are only observed.
+//!
+//! While a change waits, the plan has chosen for each stack that it concerns whether the stack
+//! files stay or move. That choice is a `KeptFiles`, and has two parts:
+//!
+//! - `staying()` lists the stacks that keep their older files, each as a `StackFiles`. If a commit
+//!   only gives `db` a new image, which waits for approval, the old `compose.yml` stays.
+//! - `following` has the paths that move to the target in spite of the wait. If the commit also
+//!   changes `web`, which goes ahead, the new `compose.yml` is needed. With it follow the other
+//!   files that compose reads for that stack, the files that it newly mounts, and the paths that no
+//!   stack uses any more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +49,8 @@ pub fn move_for(
     record: &LockedRecord<'_>,
 ) -> Result<Unmoved, Problem> {
     let hotfixed = losing_hotfix(plan);
+    // The plan's field `stack_files` is the `KeptFiles`, which the functions below call
+    // `kept_files`. The module of the same name is the code that makes this choice.
     let Plan { target, observation, vetoes, moving, stack_files, .. } = plan;
     // The record of containers that renew takes over is stored first, while the files that they
     // were made from are still there.
@@ -47,8 +59,8 @@ pub fn move_for(
     {
         log::debug!("{problem}");
     }
-    // First move forward. If a veto holds the mounted files back, the stack files that follow git
-    // whatever waits (`following`) may still move.
+    // First move forward. A veto (a check's objection to the change) may hold the mounted files
+    // back and still let the stack files move. Then all but the `following` paths stay.
     let mut to_move = target.unmoved(scope)?.0;
     let mut forward = Ok(());
     if vetoes.files_may_move() {
@@ -135,6 +147,7 @@ fn move_back(
             files.extend(recorded.files.keys().cloned());
             commit = recorded.files_commit(commit);
         }
+        // A new mount that is `following` does not go back, since the compose file names it.
         if let Some(desired) = target.desired.service(key) {
             files.extend(
                 desired.files.keys().filter(|it| !kept_files.following.contains(*it)).cloned(),
@@ -143,13 +156,17 @@ fn move_back(
         by_commit.entry(commit).or_default().extend(&files - &shared);
         mounted.extend(files);
     }
-    // If nothing moves forward, the other files of the release go back too.
+    // If nothing moves forward, the other paths that the release uses (`record.paths`), such as its
+    // compose files, go back to the record's commit too, unless they are `following`.
     if *moving == Moving::Nothing && !by_commit.is_empty() {
         let mut others = &(&record.paths - &mounted) - &kept_files.following;
         for stack in &target.stacks.list {
-            // If a compose service has gone ahead of the others, its stack needs newer files than
-            // the record's commit has. So the files that define this stack are left alone, and so
-            // are the paths that the target no longer uses.
+            // The record's commit advances only once the whole service has arrived, so it may be
+            // too old for this stack. Say commit B changed `web` and `db`, and only `web` was
+            // deployed: the record stays at A, but notes that this stack's files are those of B.
+            // If commit C now fails, the `compose.yml` of A would declare an older `web` than the
+            // one that runs. So leave alone the paths that the target no longer uses, and the files
+            // that compose reads for this stack (`tracked`).
             if stack_files::recorded(stack, record)
                 .is_some_and(|files| files.commit != record.commit)
             {
@@ -177,22 +194,28 @@ fn move_stacks_back(
     kept_files: &KeptFiles,
     hotfixed: &Keys,
 ) -> Result<(), Problem> {
+    // Each entry describes the older files of one stack: their `commit`, the `paths` in which they
+    // differ from the target, and what they declare for each compose service (`declares`).
     for StackFiles { commit, paths, declares, .. } in kept_files.staying() {
         let unmoved = target.unmoved(scope)?;
-        // The kept files must declare the images of the release, or what the record knows the
-        // working tree to declare for a waiting change (`in_tree`). Files that are older than the
-        // release would be no better than the target's.
-        let declares_release = declares.iter().flatten().all(|declared| {
-            let is_recorded_in_tree = record
+        // Files that declare `web:1` while the release has `web:2` would be no better than the
+        // target's. So they are restored only if each compose service has the release's image in
+        // them, or is declared as the working tree had it after the last run (`in_tree`). The
+        // latter covers a waiting `db` whose new image had already come in with a change of `web`.
+        let are_worth_restoring = declares.iter().flatten().all(|declaration| {
+            let was_in_tree = record
                 .pending
-                .of(&declared.key)
-                .is_some_and(|change| change.in_tree.as_ref() == Some(declared));
-            is_recorded_in_tree
-                || record.service(&declared.key).is_some_and(|past| past.image == declared.image)
+                .of(&declaration.key)
+                .is_some_and(|change| change.in_tree.as_ref() == Some(declaration));
+            was_in_tree
+                || record
+                    .service(&declaration.key)
+                    .is_some_and(|past| past.image == declaration.image)
         });
-        let is_at_target = paths.iter().any(|path| !unmoved.touches(path));
+        // All `paths` should still differ from the target. One that does not has moved too early.
+        let has_moved_early = paths.iter().any(|path| !unmoved.touches(path));
         let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
-        if declares_release && (is_at_target || may_be_edited) {
+        if are_worth_restoring && (has_moved_early || may_be_edited) {
             scope.cx.worktree.move_back(scope.service, paths, commit, refuse_redirected_mounts)?;
         }
     }

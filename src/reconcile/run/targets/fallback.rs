@@ -96,48 +96,63 @@ impl Fallback {
     }
 
     /// Replaces the `actions` of waiting compose services by actions that heal or restore the
-    /// current release. The `actions` were planned from `declared`, which is git's version, and
-    /// from `memory`, the planner's view of the record (the state file).
+    /// current release.
+    ///
+    /// The planner takes three inputs: what should run (`Desired`), what the record (the state
+    /// file) says was deployed (`Memory`), and what runs (`Observed`). The `actions` are its first
+    /// plan, made from `git_desired`, `git_memory` and `observation.observed`. This function makes
+    /// a second plan from `healing_desired`, `healing_memory` and `healing_observed`, which it
+    /// prepares for the fallback, and then merges the two plans.
     pub fn put_off(
         &self,
         actions: Vec<Action>,
-        declared: &Desired,
-        memory: &Memory,
+        git_desired: &Desired,
+        git_memory: &Memory,
         observation: &Observation,
     ) -> Vec<Action> {
-        let mut remembered = self.stacks.memory(&observation.record);
+        // A `Memory` notes how the record differs from given stacks, so the fallback needs its own.
+        let mut healing_memory = self.stacks.memory(&observation.record);
         // Forget the recorded networks, so that no changed network stops a release from coming
         // back. See `apply::changed_networks`.
-        for project in remembered.projects.values_mut() {
+        for project in healing_memory.projects.values_mut() {
             project.topology.retain(|key, _| !is_network(key));
         }
-        // A compose service that merely waits ignores drift, so its running containers stay.
-        let mut desired = resting(&self.desired, &self.waits);
-        // The current release is healed in whichever directory it was found.
-        let places = observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
-        for place in places {
-            Arc::make_mut(&mut desired.directories).insert(place);
+        // `self.desired` is what the fallback declares. In this copy, a compose service that waits
+        // without being restored ignores drift, so its running containers stay.
+        let mut healing_desired = resting(&self.desired, &self.waits);
+        // `past.elsewhere` is set if the recorded containers were started from a directory that is
+        // not one of renew's, such as `/srv/old-shop` before renew took them over. The planner
+        // refuses to change a project from outside `directories`, as it may be somebody else's. Add
+        // each such directory, so that the release can be healed where it was found.
+        let other_dirs =
+            observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
+        for dir in other_dirs {
+            Arc::make_mut(&mut healing_desired.directories).insert(dir);
         }
-        let observed = self.mark_foreign(&observation.observed, &observation.record, &mut desired);
+        let healing_observed =
+            self.mark_foreign(&observation.observed, &observation.record, &mut healing_desired);
         if self.waits.by_service.values().any(Wait::restores) {
             // Accept the refusals (dangers) for moved mounts and volumes. Data that the failed
             // version wrote elsewhere stays there, so going back loses nothing.
-            let found = dangers(&desired, &remembered, &observed).into_iter();
+            let found = dangers(&healing_desired, &healing_memory, &healing_observed).into_iter();
             let moved = found.filter(|danger| {
                 matches!(danger.kind, DangerKind::MountMoved | DangerKind::VolumeMoved)
             });
-            remembered.accepted.extend(moved.map(|danger| danger.fingerprint));
+            healing_memory.accepted.extend(moved.map(|danger| danger.fingerprint));
         }
-        let mut healed = plan(&desired, &remembered, &observed);
+        let mut healed = plan(&healing_desired, &healing_memory, &healing_observed);
         // The first start of a compose service that waits would be no healing.
         healed.retain(|action| {
             let key = action.key();
             observation.record.service(&key).is_some() || !self.waits.by_service.contains_key(&key)
         });
         healed.retain(|action| !repeats_failed_one_shot(action, &observation.record));
+        // Merge the plans with the planner's function of the same name. It has to tell changes from
+        // repairs in both, so it gets what each version declares: `self.desired` and `git_desired`.
+        // It judges by the real record and containers, not by the copies that were adjusted above.
         let healed = HealingPlan { actions: &healed, current: &self.desired };
         let mut actions =
-            put_off(actions, &healed, declared, memory, &observation.observed, &self.waits);
+            put_off(actions, &healed, git_desired, git_memory, &observation.observed, &self.waits);
         for action in &mut actions {
             if let Some(wait) = self.waits.get(&action.key()).filter(|wait| wait.restores()) {
                 keep_former_orphan(action, wait, observation);
@@ -175,8 +190,13 @@ impl Fallback {
                 declared.policy.recreate_on.image &= !runs_recorded_image;
                 if let Some(recorded) = recorded {
                     declared.files.clone_from(&recorded.files);
-                    // The release has other mounts or another directory than git would give it, and
-                    // that is part of the version to restore.
+                    // The release's containers may mount other sources than their definition names
+                    // (`mounted_otherwise`), as when `~/data` meant the home of whoever started
+                    // them. Or they come from another directory (`elsewhere`). The fallback writes
+                    // their real mounts into the definition, which alters its hash, and the planner
+                    // would take that for a change. So give it the hash that it compares with,
+                    // `compared_sha256()`: that of the recorded definition or, if the containers
+                    // differed from git when renew took them over, that of git's at that time.
                     if !recorded.mounted_otherwise.is_empty() || recorded.elsewhere.is_some() {
                         recorded.compared_sha256().clone_into(&mut declared.definition);
                     }
@@ -189,20 +209,31 @@ impl Fallback {
 
 /// Makes a rollback stop a container instead of removing it, for the sake of its anonymous volume.
 ///
-/// A rollback removes a compose service that the failed change had added. But if that was an orphan
-/// (dropped from git earlier) whose return has failed, its anonymous volume has the data of a
-/// release. The same holds for an addition in whose place a rollback by hand starts an orphan
-/// again.
+/// A rollback removes a compose service that the release lacks. A later container would not find
+/// the anonymous volume of a removed one, so there are two exceptions. Both involve an *orphan*: a
+/// compose service that git has dropped, but whose container is still there.
+///
+/// - It was an orphan itself (`was_released`). Git dropped `db`, a later commit brought it back,
+///   and that commit failed. The volume still has the data from the time when `db` was released.
+/// - It makes way for an orphan (`makes_way`). A commit replaced `db` by `db2`, and an operator
+///   goes back with `renew rollback`, which starts `db` again. `db2` has to stop, as it may hold
+///   the port of `db`, but its volume has the data written since.
 fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observation) {
     let (key, record) = (action.key(), &observation.record);
     let containers = Vec::from_iter(observation.containers_of(&key));
     let mut mounts = containers.iter().flat_map(|container| &container.mounts);
-    // A container is marked if renew has stopped it as an orphan, in place of removing it.
-    let is_marked = |container| observation.stopped_orphans.stage(container).is_some();
-    // After `renew rollback` (a hold), such an orphan of this project may take its place.
+    // renew notes a `stage` for each container that it stops as an orphan instead of removing it.
+    let is_stopped_orphan = |container| observation.stopped_orphans.stage(container).is_some();
+    // `Hold` is the wait after `renew rollback`. Any stopped orphan of the same project counts;
+    // whether the rollback really starts that one is not checked.
     let makes_way = matches!(wait, Wait::Hold(_))
-        && observation.containers.iter().any(|it| it.project == key.project && is_marked(it));
-    let was_released = record.orphan(&key).is_some() || containers.iter().copied().any(is_marked);
+        && observation
+            .containers
+            .iter()
+            .any(|it| it.project == key.project && is_stopped_orphan(it));
+    // The record still lists this compose service as an orphan, or renew has stopped it as one.
+    let was_released =
+        record.orphan(&key).is_some() || containers.iter().copied().any(is_stopped_orphan);
     // This only concerns a compose service that the release lacks, and that would thus be removed.
     let is_kept = record.service(&key).is_none() && (was_released || makes_way);
     if !is_kept || !mounts.any(|mount| is_anonymous(&mount.name)) {
