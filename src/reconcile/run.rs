@@ -133,17 +133,20 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             pulling.advance(scope, plan, record, &applied.tried)?;
             Stage::Admit(Admission::default())
         }
-        // 8. Admit: check the plan before any container stops
+        // 8. Admit
+        // Check the plan before any container stops.
         Stage::Admit(checks) => {
             let course =
                 checks.advance(scope, plan, (record, applied), &mut report.notes, predict_run)?;
-            // 9. Go back: restore data from a snapshot first, if that is due
+            // 9. Go back
+            // Restore data from a snapshot first, if that is due.
             Stage::go_back_or_ahead(course, scope, plan, record, (applied, report))?
         }
         // 10. Take a snapshot
         Stage::Snapshot(snapshotting) => {
             snapshotting.advance(scope, plan, record, applied, report)?;
-            // 11. Move the files: update the working tree, and note the files that still differ
+            // 11. Move the files
+            // Update the working tree, and note the files that still differ.
             applied.unmoved = files::move_for(scope, plan, record)?;
             // `todo` has the actions that no check has blocked.
             let todo = Todo::select(plan, applied, &mut report.notes);
