@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use super::deliver::{Miss, Post};
+use super::deliver::{Miss, Post, Worked};
 use super::preset::Notice;
 use super::select::is_forge;
 use super::{alerts, forge, host_status};
@@ -60,7 +60,9 @@ pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -
 pub(super) fn deliver(config: &Config, post: &Post<'_>, notice: &Notice) -> Result<(), Miss> {
     match keeps(post.receiver) {
         Keeps::Alerts => send_alerts(config, post, |own| alerts::note(&mut own.alerts, notice)),
-        Keeps::Nothing | Keeps::Statuses => post.send(&notice.message()),
+        Keeps::Nothing | Keeps::Statuses => {
+            with_state(config, post, |_| post.send(&notice.message()))
+        }
     }
 }
 
@@ -98,7 +100,12 @@ fn with_state<T>(
     work: impl FnOnce(&mut ReceiverState) -> T,
 ) -> T {
     let mut own = load(config, post.receiver);
+    // An earlier renew did not note that, but its confirmed status shows it too.
+    if own.has_worked || own.host.as_ref().is_some_and(|status| status.is_confirmed) {
+        post.worked.set(Worked::Earlier);
+    }
     let result = work(&mut own);
+    own.has_worked = post.worked.get() != Worked::Never;
     save(config, post.receiver, &own);
     result
 }

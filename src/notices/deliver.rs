@@ -1,6 +1,7 @@
 //! Sends one message, with a bounded number of tries. An error never holds an address, a header or
 //! the receiver's answer, since each may contain a token.
 
+use std::cell::Cell;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +24,11 @@ use crate::sys::time::clock::Clock;
 /// The time limit of one try.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pauses before the second and the third try. A receiver that was just deployed is up by then.
-pub(super) const PAUSES: &[Duration] = &[WAIT_MIN, Duration::from_secs(15)];
+pub(super) const PAUSES: &[Duration] = &[WAIT_MIN, PAUSE_MAX];
+const PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The time for which a daemon tries a notice. A receiver behind a proxy is out of reach while a bad
+/// change of that proxy is judged and rolled back.
+const DAEMON_TRIES_FOR: Duration = Duration::from_secs(300);
 /// The shortest wait for a receiver that asks for one, and the longest of all its waits together.
 const WAIT_MIN: Duration = Duration::from_secs(2);
 const WAITS_MAX: Duration = Duration::from_secs(600);
@@ -36,6 +41,24 @@ const COMPLAINT_BYTES_MAX: usize = 200;
 /// The argument of a command that stands for the title. A part of an argument never does, since that
 /// may be a script for a shell.
 const TITLE_ARGUMENT: &str = "{title}";
+
+/// The pauses of a daemon for a notice that has waited for `age` in its queue.
+pub(super) fn daemon_pauses(age: Duration) -> Vec<Duration> {
+    let mut pauses = PAUSES.to_vec();
+    while age + pauses.iter().sum::<Duration>() < DAEMON_TRIES_FOR {
+        pauses.push(PAUSE_MAX);
+    }
+    pauses
+}
+
+/// When a receiver has last taken a message over HTTP.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Worked {
+    Never,
+    Earlier,
+    /// During the present job.
+    JustNow,
+}
 
 /// The answer of a receiver that has taken a message.
 pub(super) enum Receipt {
@@ -70,6 +93,8 @@ enum NextTry {
     /// It would fail in the same way.
     Never,
     Soon,
+    /// A receiver that has worked answers 404, as Traefik does until it has the route again.
+    WhenRouted,
     /// The receiver has asked for this wait.
     After(Duration),
 }
@@ -78,6 +103,11 @@ impl Miss {
     /// Returns true if the receiver has refused the message itself.
     pub fn is_final(&self) -> bool {
         self.next == NextTry::Never
+    }
+
+    /// Returns true if a receiver that has worked has answered 404.
+    pub fn is_not_found(&self) -> bool {
+        self.next == NextTry::WhenRouted
     }
 }
 
@@ -96,6 +126,7 @@ pub(super) struct Post<'a> {
     pub clock: &'a dyn Clock,
     /// The pauses between the tries.
     pub pauses: &'a [Duration],
+    pub worked: Cell<Worked>,
 }
 
 impl<'a> Post<'a> {
@@ -107,7 +138,7 @@ impl<'a> Post<'a> {
         clock: &'a dyn Clock,
     ) -> Post<'a> {
         let dir = config.path.parent().unwrap_or(Path::new("/"));
-        Post { receiver, dir, exec, clock, pauses: &[] }
+        Post { receiver, dir, exec, clock, pauses: &[], worked: Cell::new(Worked::Never) }
     }
 
     /// Sends a message. The error is that of the last try.
@@ -128,10 +159,15 @@ impl<'a> Post<'a> {
         };
         let client = Client::from_environment().map_err(describe)?;
         let request = request(self.receiver, message, &url)?;
-        self.with_retries(tries, &|| match client.head(&request).map_err(describe)? {
-            answer if Some(answer.status) == message.known_as => Ok(Receipt::Status(answer.status)),
-            answer => self.judge(&answer),
-        })
+        let receipt =
+            self.with_retries(tries, &|| match client.head(&request).map_err(describe)? {
+                answer if Some(answer.status) == message.known_as => {
+                    Ok(Receipt::Status(answer.status))
+                }
+                answer => self.judge(&answer),
+            })?;
+        self.worked.set(Worked::JustNow);
+        Ok(receipt)
     }
 
     fn with_retries(
@@ -147,8 +183,8 @@ impl<'a> Post<'a> {
             };
             let pause = match miss.next {
                 NextTry::Never => return Err(miss),
-                NextTry::Soon if self.pauses.is_empty() => return Err(miss),
-                NextTry::Soon => {
+                NextTry::Soon | NextTry::WhenRouted if self.pauses.is_empty() => return Err(miss),
+                NextTry::Soon | NextTry::WhenRouted => {
                     pauses.next().copied().ok_or(format!("{} tries", self.pauses.len() + 1))
                 }
                 NextTry::After(asked) => {
@@ -178,6 +214,7 @@ impl<'a> Post<'a> {
             // GitHub may signal its rate limit with 403.
             (403 | 429 | 503, _, Some(asked)) => ("", NextTry::After(asked)),
             (401 | 403, ..) => ("; check the token", NextTry::Never),
+            (404, ..) if self.worked.get() != Worked::Never => ("", NextTry::WhenRouted),
             (424, NotifyKind::Apprise, _) => {
                 ("; a service behind Apprise has failed", NextTry::Soon)
             }

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::deliver::{Miss, Post};
+use super::deliver::{Miss, Post, Worked};
 use super::preset::Message;
 use crate::config::{Config, NotifyKind};
 use crate::decide::outcome::Outcome;
@@ -54,6 +54,11 @@ pub(super) fn end(
         let text =
             if state == CommitState::Success { "deployed" } else { "overtaken by a later commit" };
         match post.send(&message(post.receiver.kind, &status, state, text)) {
+            // A forge that has just taken another status has its route. It lacks this commit, as
+            // after a forced push.
+            Err(miss) if miss.is_not_found() && post.worked.get() == Worked::JustNow => {
+                pending.retain(|other| *other != status);
+            }
             Err(miss) if !miss.is_final() => return Err(miss),
             Ok(()) | Err(_) => pending.retain(|other| *other != status),
         }

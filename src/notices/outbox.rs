@@ -7,10 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::courier;
-use super::deliver::{PAUSES, Post};
+use super::deliver::{PAUSES, Post, daemon_pauses};
 use super::preset::Notice;
 use super::select::{is_forge, is_wanted};
-use crate::config::{Config, Notify};
+use crate::config::{Config, Notify, NotifyTarget};
 use crate::events::{self, Concern, Event, EventLine};
 use crate::state::StateDir;
 use crate::sys::disk::files::Files;
@@ -33,6 +33,15 @@ pub struct Outbox {
     emptied: Condvar,
     clock: Arc<dyn Clock>,
     exec: SystemExec,
+    owner: Owner,
+}
+
+/// The kind of process that has the outbox.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    /// It ends soon, so a notice gets three tries.
+    Command,
+    Daemon,
 }
 
 struct Queue {
@@ -55,7 +64,17 @@ enum Job {
 impl Outbox {
     /// Creates an empty outbox. `clock` times the pauses between tries.
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Outbox> {
+        Outbox::of(Owner::Command, clock)
+    }
+
+    /// The same for a daemon, which can try a notice for longer.
+    pub(crate) fn for_daemon(clock: Arc<dyn Clock>) -> Arc<Outbox> {
+        Outbox::of(Owner::Daemon, clock)
+    }
+
+    fn of(owner: Owner, clock: Arc<dyn Clock>) -> Arc<Outbox> {
         Arc::new(Outbox {
+            owner,
             queues: Mutex::default(),
             emptied: Condvar::new(),
             clock,
@@ -163,7 +182,8 @@ impl Outbox {
             let why = format!("the queue was full; notices dropped: {dropped}");
             self.report(config, index, Some(&why));
         }
-        let post = self.post_to(config, &notice.receiver, PAUSES);
+        let pauses = self.pauses_for(notice);
+        let post = self.post_to(config, &notice.receiver, &pauses);
         let result = courier::deliver(config, &post, notice);
         let EventLine { seq, event, .. } = &notice.line;
         let failure = result
@@ -172,6 +192,16 @@ impl Outbox {
         if !self.exec.cancel.is_set() {
             self.report(config, index, failure.as_deref());
         }
+    }
+
+    /// Alerts need no long tries, since a catch-up repeats them. A command gets none, since it may
+    /// have sent the notice before it failed.
+    fn pauses_for(&self, Notice { receiver, line, .. }: &Notice) -> Vec<Duration> {
+        let is_command = matches!(receiver.target, NotifyTarget::Command(_));
+        if self.owner == Owner::Command || is_command || courier::keeps_state(receiver) {
+            return PAUSES.to_vec();
+        }
+        daemon_pauses((self.clock.now() - line.ts).to_std().unwrap_or_default())
     }
 
     /// A catch-up has one try, since the next one comes soon. Only the first failure is an event.

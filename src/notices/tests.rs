@@ -297,6 +297,29 @@ fn tries_are_bounded_and_the_error_shows_no_token() {
 }
 
 #[test]
+fn a_404_is_tried_again_only_if_the_receiver_has_worked_and_by_a_daemon_for_five_minutes() {
+    let statuses = Arc::new(Mutex::new(Vec::new()));
+    let script = Arc::clone(&statuses);
+    let (port, log) = fake::tcp(move |_, out| {
+        fake::answer(out, script.lock().unwrap().pop().unwrap_or(404), &[], "");
+    });
+    let mut host = Host::new(json!([{ "url": format!("http://127.0.0.1:{port}/in") }]));
+    let mut send = |outbox: fn(Arc<dyn Clock>) -> Arc<Outbox>, answers: &[u16]| {
+        *statuses.lock().unwrap() = answers.iter().rev().copied().collect();
+        host.pauses.0.lock().unwrap().clear();
+        host.outbox = outbox(host.pauses.clone());
+        let before = log.all().len();
+        let n_lost = host.send(&[failed()]).len();
+        (log.all().len() - before, host.pauses.monotonic().as_secs(), n_lost)
+    };
+    assert_eq!(send(Outbox::for_daemon, &[]), (1, 0, 1), "the address may be wrong");
+    assert_eq!(send(Outbox::new, &[200]), (1, 0, 1));
+    assert_eq!(send(Outbox::new, &[404, 404, 200]), (3, 17, 1));
+    assert_eq!(send(Outbox::for_daemon, &[404, 502, 404, 404, 200]), (5, 47, 1));
+    assert_eq!(send(Outbox::for_daemon, &[]), (22, 302, 2));
+}
+
+#[test]
 fn a_command_gets_the_notice_on_its_input() {
     let mut host = Host::new(json!([
         { "command": ["tee", "got"], "template": "Subject: {service}\n\n{detail}\n" },

@@ -37,7 +37,7 @@ static SENDER: Mutex<Option<Detached>> = Mutex::new(None);
 
 /// Runs the daemon, and sends the notices of its events.
 pub fn around_daemon<T>(daemon: impl FnOnce() -> T) -> T {
-    let outbox = Outbox::new(Arc::new(SystemClock::default()));
+    let outbox = Outbox::for_daemon(Arc::new(SystemClock::default()));
     let (shared, latest) = (Arc::clone(&outbox), Arc::new(Mutex::new(None)));
     let (for_forges, in_use) = (Arc::clone(&outbox), Arc::clone(&latest));
     answers::listen(move |_| {

@@ -1,6 +1,8 @@
 //! The statuses of commits, against a forge on loopback.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::json;
 
@@ -13,7 +15,7 @@ use crate::state::events::receivers::{PendingStatus, ReceiverState};
 use crate::sys::disk::fs::real;
 use crate::sys::env::hostname;
 use crate::sys::exec::SystemExec;
-use crate::sys::net::http::fake::Log;
+use crate::sys::net::http::fake::{self, Log};
 
 pub const KINDS: [&str; 3] = ["github", "gitea", "gitlab"];
 
@@ -60,6 +62,32 @@ fn statuses(log: &Log) -> Vec<String> {
         format!("{commit} {name} {}", body["state"].as_str().unwrap())
     });
     words.collect()
+}
+
+#[test]
+fn a_forge_that_has_worked_gets_its_verdict_after_a_404() {
+    let is_routed = Arc::new(AtomicBool::new(true));
+    let routes = Arc::clone(&is_routed);
+    let (port, log) = fake::tcp(move |asked, out| {
+        let is_found = routes.load(Ordering::SeqCst) && !asked.line.ends_with("/gone");
+        fake::answer(out, if is_found { 201 } else { 404 }, &[], "");
+    });
+    let url = format!("http://127.0.0.1:{port}/api/v1/repos/o/r");
+    let host = Host::new(json!([{ "kind": "gitea", "url": url }]));
+    host.fetch("c1", None);
+    assert!(host.catch_up());
+    is_routed.store(false, Ordering::SeqCst);
+    host.fetch("c1", Some("a failure"));
+    assert!(!host.catch_up() && host.is_behind());
+    is_routed.store(true, Ordering::SeqCst);
+    assert!(host.catch_up() && !host.is_behind());
+    assert_eq!(statuses(&log).last().unwrap(), "c1 renew failure");
+
+    // A commit that a forced push has taken from the forge is not asked for without end.
+    host.fetch("gone", None);
+    assert!(!host.catch_up());
+    host.fetch("c2", None);
+    assert!(host.catch_up() && !host.is_behind());
 }
 
 #[test]

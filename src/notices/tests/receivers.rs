@@ -94,7 +94,9 @@ fn pagerduty_ends_up_right_after_an_outage_at_either_end() {
     }
     let Host { config, pauses, .. } = &paged.host;
     assert!(!is_behind(config, &config.notify[0], pauses.as_ref()));
-    assert_eq!(std::fs::read_dir(config.state_dir.join("receivers")).unwrap().count(), 0);
+    let file = std::fs::read_dir(config.state_dir.join("receivers")).unwrap().next().unwrap();
+    let left = std::fs::read_to_string(file.unwrap().path()).unwrap();
+    assert!(!left.contains("git_fetch"), "{left}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The things that a receiver of notices holds open because renew said so: alerts, and the statuses
-//! of commits. A file exists only while there are any. No run decides by it.
+//! of commits. A file exists while there are any, and once the receiver has worked. No run decides by it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -30,6 +30,9 @@ pub(crate) struct ReceiverState {
     /// The statuses of single services on that commit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<String, SentStatus>,
+    /// True once it has taken a message over HTTP, so that its address is known to be right.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_worked: bool,
 }
 
 /// The status of a commit that was last sent, or is being sent.
@@ -95,7 +98,10 @@ pub(crate) struct PendingStatus {
 
 impl StateFile for ReceiverState {
     fn is_needed(&self) -> bool {
-        !self.alerts.is_empty() || !self.pending.is_empty() || self.host.is_some()
+        !self.alerts.is_empty()
+            || !self.pending.is_empty()
+            || self.host.is_some()
+            || self.has_worked
     }
 }
 
@@ -138,6 +144,7 @@ mod tests {
             &include_bytes!("../../../tests/golden/receiver-v1.json")[..],
             include_bytes!("../../../tests/golden/receiver-v1-host.json"),
             include_bytes!("../../../tests/golden/receiver-v1-services.json"),
+            include_bytes!("../../../tests/golden/receiver-v1-worked.json"),
         ] {
             assert_eq!(render(&ReceiverState::parse(text, "f".as_ref()).unwrap()), text);
         }
