@@ -14,6 +14,7 @@
 mod admit;
 mod applied;
 mod backoff;
+mod behind;
 mod change;
 mod check;
 mod comparison;

@@ -176,7 +176,7 @@ const RUN_ROWS: &[&[&str]] = &[
     &["change"],
     &["admit"],
     &["images", "snapshots"],
-    &["backoff", "comparison"],
+    &["backoff", "behind", "comparison"],
     &["plan", "applied"],
     &["ports"],
     &["targets"],

@@ -11,8 +11,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::config::value::choice::UpdateOrder;
-use crate::decide::closure::closure;
-use crate::decide::needs::{DECLARED, Edge, Graph};
+use crate::decide::needs::DECLARED;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
@@ -22,22 +21,18 @@ use crate::reconcile::apply::restart;
 use crate::reconcile::preflight::quorum_gate::OwnUrl;
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::behind::{behind, host_names};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::verify::Verdict;
 use crate::reconcile::verify::neighbours::Neighbours;
-use crate::stacks::model::network::hosts::HostNames;
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::wait::Resumable;
 
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
-
-/// The relations that lead from the container which publishes the URL's port to the compose
-/// services that it needs for an answer.
-const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];
 
 /// The wait for `health.local_url`.
 pub struct UrlCheck {
@@ -194,30 +189,8 @@ fn behind_url(
     let containers = &plan.observation.containers;
     let publishers =
         containers.iter().filter(|it| it.ports.iter().any(|own| Some(own.number) == port));
-    let graph = graph(plan, containers);
-    let behind = closure(publishers.map(Container::key), |key| graph.targets(key, BEHIND));
+    let behind = behind(plan, publishers.map(Container::key));
     if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
-}
-
-/// Returns the declared dependencies, plus an edge wherever a definition names one of the
-/// `containers` as a host.
-fn graph(plan: &Plan, containers: &[Container]) -> Graph {
-    let mut graph = plan.target.graph();
-    for other in containers {
-        let hosts = host_names(plan, other);
-        for stack in &plan.target.stacks.list {
-            for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(it))
-            {
-                graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, [other.key()]);
-            }
-        }
-    }
-    graph
-}
-
-fn host_names(plan: &Plan, container: &Container) -> HostNames {
-    let definition = declared(&plan.target.stacks.list, &container.key()).map(|(_, it)| it);
-    HostNames::declared(&container.compose_service, definition, [container])
 }
 
 /// Returns a note for each dependent that kept running while a container that it needs was replaced

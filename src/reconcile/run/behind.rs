@@ -1,0 +1,34 @@
+//! Finds the compose services that stand behind an address: those that the container which takes a
+//! request needs for its answer. Changes nothing.
+
+use super::plan::Plan;
+use crate::decide::closure::closure;
+use crate::decide::needs::{Edge, Keys};
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::Container;
+use crate::stacks::model::network::hosts::HostNames;
+use crate::stacks::stack::declared;
+
+/// The relations that lead from a compose service to those that it needs for an answer.
+const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];
+
+/// Returns the compose services in `front`, and all that they depend on or name as a host.
+pub fn behind(plan: &Plan, front: impl IntoIterator<Item = ServiceKey>) -> Keys {
+    let mut graph = plan.target.graph();
+    for other in &plan.observation.containers {
+        let hosts = host_names(plan, other);
+        for stack in &plan.target.stacks.list {
+            for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(it))
+            {
+                graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, [other.key()]);
+            }
+        }
+    }
+    closure(front, |key| graph.targets(key, BEHIND))
+}
+
+/// The names under which other containers reach this one.
+pub fn host_names(plan: &Plan, container: &Container) -> HostNames {
+    let definition = declared(&plan.target.stacks.list, &container.key()).map(|(_, it)| it);
+    HostNames::declared(&container.compose_service, definition, [container])
+}
