@@ -75,7 +75,7 @@ impl Program {
             Program::Traefik => {
                 // Its builds need the loader or nothing, and ldd fails on those that need nothing.
                 files.libraries(Path::new("/bin/sh"));
-                let traefik = fs::read(installed_traefik().expect("Traefik")).expect("its bytes");
+                let traefik = fs::read(Program::traefik().expect("Traefik")).expect("its bytes");
                 files.put(Path::new("/bin/traefik"), Entry::File(traefik));
             }
             Program::Web => {
@@ -100,15 +100,10 @@ impl Program {
         files.layer()
     }
 
-    /// Whether this machine has Traefik, which Debian does not package.
-    pub fn has_traefik() -> bool {
-        installed_traefik().is_some()
+    /// The Traefik that `scripts/traefik` has fetched, since Debian does not package it.
+    pub fn traefik() -> Option<PathBuf> {
+        Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/traefik")).filter(|it| it.is_file())
     }
-}
-
-fn installed_traefik() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join("traefik")).find(|file| file.is_file())
 }
 
 /// The folder of the newest PostgreSQL server of this machine.

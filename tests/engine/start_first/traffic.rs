@@ -34,9 +34,8 @@ impl Proxy {
     /// Returns false, after saying so, if the test has to be left out.
     fn is_installed(self) -> bool {
         let needed = match self {
-            Proxy::Traefik if !Program::has_traefik() => {
-                needs::left_out("it needs traefik, which Debian does not have");
-                return false;
+            Proxy::Traefik if Program::traefik().is_none() => {
+                return needs::has("Traefik: make setup-rest", false);
             }
             Proxy::Traefik | Proxy::Nginx => &["nginx"][..],
             Proxy::Caddy => &["nginx", "caddy"],
