@@ -116,7 +116,7 @@ crossings: setup-test
 
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
-## with a busy customer, and OF=reporting hangs.
+## with a busy customer, OF=sites wrong routes, and OF=reporting hangs.
 histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
@@ -206,6 +206,7 @@ setup: setup-rest
 setup-rest:
 	scripts/setup rest
 	packaging/image/base
+	scripts/traefik
 	@packaging/image/tools || echo "setup: the tests with real sops or the compose of the image will be left out"
 
 ## Installs the tools of `test`.

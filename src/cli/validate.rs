@@ -64,8 +64,9 @@ With --compose it checks the clone that you are in, uncommitted edits included.
 That needs git and compose, but no renew.json, engine, key or network. Compose
 reads the stacks that `renew init` would find, or those of the configuration.
 Missing variables and env files get stand-ins, and an error that one of those
-may have caused is a warning. So is a port or container name that two stacks
-claim. It runs no script of the repository, and writes nothing there.
+may have caused is a warning. So is a port, container name or Traefik router
+that two stacks claim. It runs no script of the repository, and writes nothing
+there.
 
 {options}
 

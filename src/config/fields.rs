@@ -65,12 +65,21 @@ pub(super) static APPROVED: ConfigField = field(
 )
 .commit_may(Set);
 
-/// The other one.
+/// The second.
 pub(super) static ACCEPTED: ConfigField = field(
     "services[].accepted",
     FieldType::List(&FieldType::Text),
     Preset::Nothing,
     "the IDs of refused changes that this commit accepts; needs `approval_by_commit` in renew.json",
+)
+.commit_may(Set);
+
+/// The third.
+pub(super) static SITES: ConfigField = field(
+    "services[].sites",
+    FieldType::List(&FieldType::Text),
+    Preset::Described("those in the labels for a proxy"),
+    "the addresses that `verify.sites` asks at this host's proxy, such as `https://shop.example.org/health`",
 )
 .commit_may(Set);
 
@@ -321,6 +330,8 @@ static TABLE: &[ConfigField] = &[
         "restarts within this time still count against the change").commit_may(Set),
     field("services[].verify.ports", FieldType::Bool, Is("false"),
         "a container must listen on the published or routed ports on which the last good release did").commit_may(Set),
+    field("services[].verify.sites", FieldType::Bool, Described("off, but a proxy is held to the sites of the stacks that have it"),
+        "a site that answered through this host's proxy before a change must answer after it").commit_may(Set),
     field("services[].on_failure", FieldType::Choice(choice::OnFailure::WORDS), Is("auto"),
         "`auto` rolls back unless that could harm data; `rollback` also takes back what may have migrated data; `keep` rolls forward only").overridable().commit_may(Set),
     field("services[].update_order", FieldType::Choice(choice::UpdateOrder::WORDS), Is("together"),

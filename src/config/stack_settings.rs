@@ -5,6 +5,7 @@ mod ids;
 mod keys;
 mod origins;
 mod overlay;
+mod sites;
 #[cfg(test)]
 mod tests;
 
@@ -13,9 +14,10 @@ use std::path::Path;
 pub(crate) use crate::decide::settings::Block;
 pub(crate) use ids::ID_CHARS;
 pub(super) use keys::allowed;
-pub(crate) use keys::{IdList, KEY};
+pub(crate) use keys::{IdList, KEY, SITES};
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
+pub(crate) use sites::listed_sites;
 
 use super::Service;
 use super::diagnostic::{Diagnostic, Sink};
@@ -38,6 +40,7 @@ impl Block {
                 for list in IdList::ALL {
                     ids::check(&root, list, &mut sink);
                 }
+                sites::check(&root, &mut sink);
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

@@ -18,6 +18,7 @@ pub mod repeat;
 pub(crate) mod rollback;
 pub(crate) mod served;
 pub(crate) mod settings;
+pub(crate) mod sites;
 pub(crate) mod snapshots;
 pub(crate) mod timing;
 pub(crate) mod verdict;

@@ -17,6 +17,7 @@ mod repository;
 mod rivals;
 mod runners;
 mod self_update;
+mod sites;
 mod snapshots;
 mod stacks;
 mod tools;

@@ -59,6 +59,7 @@ fn of_service(
     findings.extend(facts.extra_networks.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.broken_checks.iter().map(|it| Finding::warn("verify", it.clone())));
     findings.extend(facts.gaps.iter().map(|(gap, names)| of_gap(*gap, &names.join(", "))));
+    findings.extend(super::sites::check(host, name, facts));
     for warning in &facts.exposures {
         let problem = Problem::setup(Cause::ExposesRepository, warning, MOUNT_LESS);
         findings.push(Finding::warn("mounts", problem));

@@ -133,6 +133,8 @@ pub struct RunDetails<'a> {
     pub new_warning: Option<StoredProblem>,
     /// What its verification has left out, in words.
     pub(crate) unverified: Vec<String>,
+    /// What it has found wrong with sites, and has not failed for.
+    pub(crate) site_warnings: Vec<String>,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
     /// The same in a word.

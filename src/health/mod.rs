@@ -18,12 +18,14 @@ pub(crate) mod fuzz;
 mod own;
 mod peers;
 mod probe;
+mod site;
 mod target;
 #[cfg(test)]
 mod tests;
 
 pub use own::{HostIdentity, Own, OwnBy};
 pub use probe::{Peers, Probe, ProbeFailure, ProbeResult};
+pub(crate) use site::ask_site;
 pub use target::HealthUrl;
 
 /// The number of consecutive failures of the local URL after which the service counts as down.

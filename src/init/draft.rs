@@ -181,7 +181,7 @@ impl Draft {
         if top.join(".gitmodules").is_file() {
             self.repo.insert("submodules", true.into());
         }
-        self.defaults.insert("verify", serde_json::json!({ "ports": true }));
+        self.defaults.insert("verify", serde_json::json!({ "ports": true, "sites": true }));
         let usual = top.join(".renew");
         let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
         if container::is_inside() {

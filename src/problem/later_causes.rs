@@ -15,6 +15,10 @@ later_causes! {
     STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
     /// A container has written a database outside every mount, so its next update deletes that.
     DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
+    /// A [site](proxy.md) does not answer through this host's proxy, and no change has failed for that.
+    SITE_SILENT = "site_silent" in Running: "Check its route, restart a proxy that has kept an old address, or list another address under `sites` in `x-renew`.";
+    /// Two stacks define one router of Traefik differently, so Traefik drops both.
+    ROUTER_TAKEN = "router_taken" in Running: "Give one of the routers another name.";
 }
 
 /// The key of such a cause.

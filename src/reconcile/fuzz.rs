@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::decide::plan::Policy;
+use crate::decide::plan::{Policy, ServiceKey};
+use crate::decide::sites::Site;
 use crate::decide::snapshots::databases;
 use crate::decide::waves::waves;
 use crate::fuzz::{Parser, seen, text};
@@ -13,6 +14,7 @@ use crate::problem::foreign::compose as foreign;
 use crate::reconcile::snapshots::places::targets_of;
 use crate::stacks::model::network::addresses::fixes_an_address;
 use crate::stacks::model::network::ports::published;
+use crate::stacks::model::network::sites::named_by;
 use crate::stacks::model::storage::mounts;
 use crate::stacks::model::storage::private_paths::refuse_private;
 use crate::stacks::model::variables::{for_compose, hidden};
@@ -40,6 +42,28 @@ pub(crate) const PARSERS: &[Parser] = &[
         ],
         pace_us: 60,
         read: model,
+    },
+    Parser {
+        name: "site",
+        sources: &[
+            "decide/sites.rs",
+            "stacks/model/network/traefik.rs",
+            "stacks/model/network/sites.rs",
+        ],
+        words: &[
+            "Host(`",
+            "PathPrefix(`",
+            "`)",
+            " && ",
+            " || ",
+            "!(",
+            "https://",
+            ":443",
+            "\r\n",
+            "@",
+        ],
+        pace_us: 60,
+        read: site,
     },
     Parser {
         name: "database-variable",
@@ -171,4 +195,18 @@ fn database_variable(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let (name, value) = text.split_once('=')?;
     seen(&databases::hosts(name, value, |host| host == "db"))
+}
+
+/// Whatever a label or a list says, the request for a site has one line and no login.
+fn site(input: &[u8]) -> Option<u64> {
+    let text = text(input);
+    let labels = serde_json::json!({ "traefik.http.routers.a.rule": text, "caddy": text, "caddy.route": text });
+    let declared = serde_json::json!({ "labels": labels, "environment": { "VIRTUAL_HOST": text } });
+    let mut sites = named_by(&ServiceKey::new("shop", "web"), &declared);
+    sites.extend(Site::parse(&text));
+    for url in sites.iter().flat_map(|site| site.origins().into_iter().map(|it| site.url(it))) {
+        assert!(url.bytes().all(|byte| byte.is_ascii_graphic()), "{url:?}");
+        assert!(!url.split('/').nth(2).unwrap_or_default().contains('@'), "{url:?}");
+    }
+    seen(&Some(Vec::from_iter(sites.iter().map(Site::to_string))).filter(|all| !all.is_empty())?)
 }

@@ -14,7 +14,7 @@
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
 //! - `images`, `record`: pulling, keeping and pruning images; the record and history of a run.
-//! - `verify`: watches changed containers.
+//! - `verify`, `sites`: watches changed containers; asks sites at the proxy.
 //! - `observe`: turns containers, images and registries into facts.
 //! - `context`: everything that the runs of one pass share.
 //! - `report`: the result of a pass.
@@ -35,6 +35,7 @@ mod record;
 mod report;
 mod run;
 mod scripts;
+mod sites;
 mod snapshots;
 mod takeover;
 mod verify;
@@ -61,6 +62,7 @@ pub use pass::{PassRequest, Restart, Synced, plan};
 pub(crate) use preflight::create_by_hand;
 pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use run::pause::describe as pause_in_words;
+pub(crate) use sites::proxies::Proxies;
 pub(crate) use snapshots::cover::Cover;
 pub(crate) use snapshots::places::unmounted_entries;
 pub(crate) use verify::coverage::Gap;

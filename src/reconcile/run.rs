@@ -28,6 +28,7 @@ mod preview;
 mod progress;
 mod rollback;
 pub mod scope;
+mod sites;
 mod skipped_rollback;
 mod snapshots;
 pub mod targets;
@@ -146,6 +147,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 10. Take a snapshot
         Stage::Snapshot(snapshotting) => {
             snapshotting.advance(scope, plan, record, applied, report)?;
+            change::ask_sites(scope, plan, record, applied)?;
             // 11. Move the files
             // Update the working tree, and note the files that still differ.
             applied.unmoved = files::move_for(scope, plan, record)?;

@@ -16,6 +16,7 @@ pub(super) mod projects;
 pub(super) mod quarantine;
 pub(super) mod secret_values;
 pub(crate) mod settings;
+pub(crate) mod sites;
 pub(crate) mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -215,6 +215,12 @@ mod takeover {
     mod other_clone;
     pub mod upgrade;
 }
+mod sites {
+    mod histories;
+    #[allow(dead_code, reason = "as above")]
+    pub mod host;
+    mod traefik;
+}
 mod small_host {
     mod link;
     mod load;

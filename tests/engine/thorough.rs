@@ -59,7 +59,7 @@ mod container {
     mod first_init;
     mod in_force;
     mod lifecycle;
-    mod nas;
+    pub mod nas;
     mod paths;
     mod verdict;
 }
@@ -242,6 +242,11 @@ mod self_update {
     mod site;
     mod sources;
     mod systemd;
+}
+mod sites {
+    mod by_file;
+    pub mod host;
+    mod traefik_cases;
 }
 mod start_first {
     pub mod behind_proxies;

@@ -8,6 +8,9 @@ use crate::config::unknown_keys::{self, Shape};
 /// The key of the settings at the top of a compose file.
 pub(crate) const KEY: &str = "x-renew";
 
+/// The key of the list of sites in a block.
+pub(crate) const SITES: &str = "sites";
+
 /// The lists of IDs with which a commit answers a question of renew.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum IdList {
@@ -32,10 +35,12 @@ impl IdList {
 pub(in crate::config) fn allowed() -> &'static Shape {
     static SHAPE: LazyLock<Shape> = LazyLock::new(|| {
         let mut shape = unknown_keys::of_service(|field| field.commit_may != CommitMay::NotSet);
-        for (list, field) in
-            [(IdList::Approved, &fields::APPROVED), (IdList::Accepted, &fields::ACCEPTED)]
-        {
-            shape.keys.insert(list.key(), Shape { field: Some(field), ..Shape::default() });
+        for (key, field) in [
+            (IdList::Approved.key(), &fields::APPROVED),
+            (IdList::Accepted.key(), &fields::ACCEPTED),
+            (SITES, &fields::SITES),
+        ] {
+            shape.keys.insert(key, Shape { field: Some(field), ..Shape::default() });
         }
         shape
     });

@@ -40,12 +40,15 @@ pub struct HostSettings {
     /// The names under `per_service` in the service's own entry. Those of `defaults` and of a `discover`
     /// entry are for whichever stack has them.
     pub(crate) own_names: Vec<String>,
+    /// `verify.sites`, for which `Verify` can gain no field.
+    pub(super) verify_sites: Option<bool>,
 }
 
 /// Shows what has an effect, without the spelling of the values.
 impl fmt::Debug for HostSettings {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_tuple("HostSettings").field(&(self.reads_stacks, self.written(None))).finish()
+        let effective = (self.reads_stacks, self.written(None), self.verify_sites);
+        out.debug_tuple("HostSettings").field(&effective).finish()
     }
 }
 
@@ -77,7 +80,24 @@ impl HostSettings {
             }
         }
         own_names.retain(|name| !is_foreign(name));
-        HostSettings { reads_stacks, values: values.into_values().collect(), own_names }
+        let (values, verify_sites) = (values.into_values().collect(), reader.flag("verify.sites"));
+        HostSettings { reads_stacks, values, own_names, verify_sites }
+    }
+
+    /// Returns true if `verify.sites` is on.
+    pub(crate) fn verifies_sites(&self) -> bool {
+        self.verify_sites == Some(true)
+    }
+
+    /// Returns true if it is switched off in so many words. A proxy for which it is merely not set
+    /// is still held to the sites of the stacks that have it.
+    pub(crate) fn ignores_sites(&self) -> bool {
+        self.verify_sites == Some(false)
+    }
+
+    /// Returns true if a `key` in `x-renew` would have an effect.
+    pub(crate) fn lets_stack_set(&self, key: &str) -> bool {
+        self.reads_stacks && !self.written(None).iter().any(|written| written == key)
     }
 
     /// The keys in which a written entry overrules the stack: for all of it, or for one compose service.

@@ -1,7 +1,7 @@
 //! The keys of the warnings that `acknowledge` can silence.
 
 use super::ValueError;
-use crate::problem::{Cause, DATA_IN_CONTAINER, STAYS_UNHEALTHY};
+use crate::problem::{Cause, DATA_IN_CONTAINER, ROUTER_TAKEN, SITE_SILENT, STAYS_UNHEALTHY};
 use crate::text::suggest::nearest;
 
 /// The key of every warning that can be silenced.
@@ -19,7 +19,7 @@ pub(crate) const KEYS: &[&str] = &[
     "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
-    STAYS_UNHEALTHY.key(), DATA_IN_CONTAINER.key(),
+    STAYS_UNHEALTHY.key(), DATA_IN_CONTAINER.key(), SITE_SILENT.key(), ROUTER_TAKEN.key(),
 ];
 
 /// The warnings that are told apart by service. So are those with a later cause. The others concern the
@@ -70,7 +70,7 @@ pub(crate) fn cause_of(word: &str) -> Result<Cause, ValueError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cause, DATA_IN_CONTAINER, KEYS, OF_SERVICES, STAYS_UNHEALTHY, is_of_services};
+    use super::*;
 
     #[test]
     fn every_key_is_a_cause_and_is_in_the_manual() {
@@ -79,7 +79,8 @@ mod tests {
         let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
         for key in KEYS {
             let cause = Cause::from_key(key);
-            let is_later = STAYS_UNHEALTHY.is(key) || DATA_IN_CONTAINER.is(key);
+            let later = [STAYS_UNHEALTHY, DATA_IN_CONTAINER, SITE_SILENT, ROUTER_TAKEN];
+            let is_later = later.iter().any(|it| it.is(key));
             assert!(Cause::ALL.contains(&cause) || is_later, "{key}");
             let start = if is_of_services(&cause) { "| a service" } else { "| the host" };
             assert!(row(start).contains(&format!("`{key}`")), "{key}");

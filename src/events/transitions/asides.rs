@@ -10,6 +10,10 @@ use crate::secrets::hide;
 impl News<'_> {
     /// Tells what is new beside the state of a service.
     pub(super) fn add_asides(&mut self, service: &str, details: &RunDetails<'_>) {
+        // The first line is the one that has the change, whether that has stayed or not.
+        if let Some(line) = self.lines.first_mut() {
+            details.site_warnings.iter().for_each(|it| line.msg += &format!("; {}", hide(it)));
+        }
         // A request for approval names only the changes that need it.
         let is_told = |aside: &Aside| {
             let mut lines =

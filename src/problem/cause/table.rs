@@ -11,7 +11,7 @@ causes! {
         Unhealthy = "unhealthy" in Failed: "Fix the service. For a slow start, push a longer `start_period`; or raise `verify.timeout`, and then `renew retry NAME`.";
         /// With [`verify.ports`](rules/failures.md#a-version-that-never-listens), a container does not listen where the last good release did.
         NotListening = "not_listening" in Failed: "Push a fix, or take the port out of the compose file. For a slow start, raise `verify.timeout` and then `renew retry NAME`.";
-        /// `health.local_url` answered before the change, but not after it.
+        /// `health.local_url` or a [site](proxy.md) answered before the change, but not after it.
         LocalUrl = "local_url" in Failed: "Push a fix, or raise `verify.timeout` and then `renew retry NAME`.";
         /// The change was interrupted three times.
         CutOff = "cut_off" in Failed: "Look for out-of-memory kills in `journalctl -k`, then `renew retry NAME`";
@@ -75,7 +75,7 @@ causes! {
         Quarantined = "quarantined" in Failed: "Push a fix, or `renew retry NAME`";
         /// The change failed for a temporary cause.
         RetriedLater = "retried_later" in Failed: "Remove the cause; renew retries.";
-        /// The previous release fails too, or `health.local_url` stays silent.
+        /// The previous release fails too, or `health.local_url` or a site stays silent.
         RollbackFailed = "rollback_failed" in Rollback: "Look for a shared cause, such as data or a dependency.";
         /// The old image is neither on the host nor available by digest.
         RollbackImpossible = "rollback_impossible" in Rollback: "Restore the image, or push a working version.";

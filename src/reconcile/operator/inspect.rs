@@ -16,6 +16,8 @@ use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
+use crate::reconcile::sites::named::{self, StackSite};
+use crate::reconcile::sites::routers;
 use crate::reconcile::snapshots::cover;
 use crate::reconcile::snapshots::cover::Cover;
 use crate::reconcile::snapshots::data_scan::DataScanner;
@@ -63,6 +65,10 @@ pub struct ServiceFacts {
     pub(crate) broken_checks: Vec<Problem>,
     /// A warning for each network that was joined by hand.
     pub(crate) extra_networks: Vec<Problem>,
+    /// Its sites, if `verify.sites` is on.
+    pub(crate) sites: Vec<StackSite>,
+    /// A warning for each router of Traefik that another stack has too.
+    pub(crate) router_clashes: Vec<Problem>,
 }
 
 /// A resolved stack.
@@ -150,7 +156,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     if let Some(problem) = stacks.fallen_back {
         return Err(problem.without_secrets());
     }
-    let service = &service.with_settings(stacks.settings.as_ref().map_or(&[], |it| &it.blocks));
+    let blocks = stacks.settings.as_ref().map_or(&[][..], |it| &it.blocks);
+    let service = &service.with_settings(blocks);
     // The stack may come from the cache, which does not show that the key is still there. So each
     // encrypted file is decrypted once more.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
@@ -190,5 +197,11 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
             .unwrap_or_default(),
         references,
         extra_networks: advice.unwrap_or_default(),
+        sites: if service.host_settings.verifies_sites() {
+            named::of_stacks(&stacks.list, blocks)
+        } else {
+            Vec::new()
+        },
+        router_clashes: routers::clashes(cx.clients, &stacks.list, |_| true).unwrap_or_default(),
     })
 }

@@ -30,8 +30,8 @@ use crate::wait::{Halt, Resumable, WaitReason};
 /// The key of the obstacle for which the gate refuses an action.
 pub const QUORUM: &str = "quorum";
 
-/// The pause between two probes of `local_url` after a change.
-const ASK_EVERY: Duration = Duration::from_millis(500);
+/// The pause between two probes of `local_url`, or of a site, after a change.
+pub const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// The result of probing `local_url` after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use crate::docker::engine::Container;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
-use crate::problem::{Cause, Trouble};
+use crate::problem::{Cause, ROUTER_TAKEN, SITE_SILENT, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::images::local_image::claims_of;
 use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
@@ -98,8 +98,6 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let deployed = headline::deployed(report, record.as_ref());
     let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
-    // These warnings name the checks that the verification has left out.
-    let waived_checks = report.warnings.iter().filter(|it| it.cause == Cause::Unchecked);
     let output = only_output(cx, report, &status, record.release).filter(|_| !has_worked);
     let details = RunDetails {
         output,
@@ -108,7 +106,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         deployed,
         asides: report.questions().map(|it| it.asides.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
-        unverified: waived_checks.map(|warning| warning.message.clone()).collect(),
+        unverified: warnings_of(report, &[Cause::Unchecked]),
+        site_warnings: warnings_of(report, &[SITE_SILENT.cause(), ROUTER_TAKEN.cause()]),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,
@@ -129,6 +128,12 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         details: Some(&details),
     };
     publish::event(cx.clients, cx.config, Event::Run(&run));
+}
+
+/// The messages of the warnings that have one of these `causes`.
+fn warnings_of(report: &ServiceReport, causes: &[Cause]) -> Vec<String> {
+    let warnings = report.warnings.iter().filter(|warning| causes.contains(&warning.cause));
+    warnings.map(|warning| warning.message.clone()).collect()
 }
 
 /// Returns true if containers fail although they match git, as when `db` begins to crash a week

@@ -73,8 +73,10 @@ pub struct Applied {
     pub initial_state: InitialState,
     /// The addresses that the replaced containers had.
     pub addresses: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
-    /// Dependents that were restarted because `health.local_url` was silent.
+    /// Dependents that were restarted because `health.local_url` or a site was silent.
     pub restarted: BTreeSet<ServiceKey>,
+    /// The warnings about sites that do not answer, and have failed nothing.
+    pub site_warnings: Vec<Problem>,
     /// Compose services that are not good and are not rolled back, each with the reason.
     pub skipped_rollbacks: BTreeMap<ServiceKey, String>,
     /// The compose services whose change stays *open*: it is neither accepted nor rolled back, and

@@ -42,12 +42,13 @@ pub mod todo;
 
 use std::thread;
 
-use super::admit::{lease, succession, writers};
+use super::admit::{blocked, lease, succession, writers};
 use super::applied::Applied;
 use super::comparison::Comparison;
 use super::images::old_images;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
+use super::sites;
 use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
 use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks::Way;
@@ -65,6 +66,20 @@ use crate::reconcile::verify::subject::InitialState;
 use crate::state::Record;
 use crate::wait::Resumable;
 use todo::Todo;
+
+/// Notes which sites answer before a change. This comes before the files move, since a proxy may
+/// watch its configuration, and an app may read its code for each request.
+pub fn ask_sites(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+    applied: &Applied,
+) -> Result<(), Problem> {
+    if !sites::may_apply(scope, plan) {
+        return Ok(());
+    }
+    sites::ask_before(scope, plan, record, &blocked::expected(scope, plan, &applied.tried)?)
+}
 
 /// Notes before a change whether `health.local_url` answers, and begins to watch the engine. A URL
 /// that was silent already, or an outage of the engine, then does not count against the change.

@@ -14,6 +14,7 @@ use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
+use super::sites;
 use super::snapshots::forecast;
 use super::targets::{Target, settings};
 use crate::config::Service;
@@ -147,7 +148,7 @@ fn problem_of(halt: Halt) -> Problem {
     }
 }
 
-/// Adds notes on old and new containers that would overlap, on networks, on snapshots and on the
+/// Adds notes on old and new containers that would overlap, on networks, snapshots and sites, and on the
 /// images for a rollback. The notes of all services stand below one table, so each begins with the
 /// name of its service if there are several.
 fn add_course(
@@ -161,6 +162,8 @@ fn add_course(
     overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
+    report.notes.extend(sites::foresee(scope, plan, record)?);
+    sites::warn_of_routers(scope, plan, &plan.actions, report);
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]
             .iter_mut()

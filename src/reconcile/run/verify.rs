@@ -1,13 +1,14 @@
 //! The verify step of a run, which completes the verdicts on the changed containers.
 //!
 //! The apply step has already waited for each container to come up. Three checks follow: the
-//! containers must stay up for a while (`soak`), `health.local_url` must answer (`own_url`), and a
+//! containers must stay up for a while (`soak`), `health.local_url` and the `sites` must answer (`own_url`), and a
 //! container that would be rolled back is spared if it may be migrating data (`at_work`). That
 //! check is last because it needs to know what would go back, which `failure` finds.
 
 pub mod at_work;
 pub mod failure;
 pub mod own_url;
+mod sites;
 pub mod soak;
 
 use super::applied::Applied;
@@ -18,13 +19,14 @@ use crate::state::Record;
 use crate::wait::Resumable;
 use at_work::WorkCheck;
 use own_url::UrlCheck;
+use sites::SiteCheck;
 use soak::Soak;
 
 /// The part of the step that is due.
 pub enum Verifying {
-    Soak(Box<Soak>),
-    Url(UrlCheck),
-    Work(WorkCheck),
+    /// The soak, and then the wait for the URL and the sites.
+    Watch(Box<Soak>, Option<Box<UrlCheck>>),
+    Work(Box<WorkCheck>),
 }
 
 impl Verifying {
@@ -35,7 +37,7 @@ impl Verifying {
         record: &Record,
         applied: &Applied,
     ) -> Verifying {
-        Verifying::Soak(Box::new(Soak::new(scope, plan, record, applied)))
+        Verifying::Watch(Box::new(Soak::new(scope, plan, record, applied)), None)
     }
 
     /// Takes the three checks in turn, and updates the verdicts in `applied`. A check that has to
@@ -49,16 +51,23 @@ impl Verifying {
     ) -> Resumable<()> {
         loop {
             *self = match self {
-                Verifying::Soak(soak) => {
+                Verifying::Watch(soak, url @ None) => {
                     soak.advance(scope, plan, record, applied)?;
-                    Verifying::Url(UrlCheck::new(scope, plan, record, applied))
+                    *url = Some(Box::new(UrlCheck::new(scope, plan, record, applied)));
+                    continue;
                 }
-                Verifying::Url(url) => {
-                    url.advance(scope, plan, applied)?;
+                Verifying::Watch(soak, Some(url)) => {
+                    let has_failed =
+                        url.has_silent_site() && soak.fails_later(scope, plan, applied)?;
+                    let sites = match has_failed {
+                        true => SiteCheck::default(),
+                        false => url.advance(scope, plan, applied)?,
+                    };
                     leave_to_next_run(scope, plan, applied);
                     let failure = failure::find(scope, plan, record, applied)?.failure;
-                    let work = WorkCheck::start(scope, plan, record, applied, failure.as_ref());
-                    Verifying::Work(work?)
+                    let work =
+                        WorkCheck::start(scope, plan, record, applied, failure.as_ref(), sites);
+                    Verifying::Work(Box::new(work?))
                 }
                 Verifying::Work(work) => return work.advance(scope, plan, applied),
             }

@@ -5,3 +5,5 @@ pub mod addresses;
 pub mod hosts;
 pub mod ports;
 pub mod routes;
+pub mod sites;
+pub mod traefik;

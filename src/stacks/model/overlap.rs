@@ -68,7 +68,7 @@ impl fmt::Display for StopsFirst {
             StopsFirst::Handover => f.write_str("a port, a name, data or a network is handed over"),
             StopsFirst::NothingServes => f.write_str("its container is not healthy"),
             StopsFirst::Snapshot => f.write_str("its data is copied for a snapshot"),
-            StopsFirst::SilentUrl => f.write_str("local_url was silent after its change"),
+            StopsFirst::SilentUrl => f.write_str("local_url or a site was silent after its change"),
         }
     }
 }

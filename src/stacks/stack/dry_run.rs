@@ -253,8 +253,9 @@ impl Tried<'_> {
         let mut evidence = error.message.clone();
         // This URL must lead to a port that the stack publishes. So a stand-in in the URL or in the
         // ports can cause the error without appearing in its message.
-        if error.path == format!("{KEY}.health.local_url") {
-            evidence += &self.model[KEY]["health"].to_string();
+        let is_about = |key: &&str| error.path.starts_with(&format!("{KEY}.{key}"));
+        if let Some(key) = ["health", "sites"].into_iter().find(is_about) {
+            evidence += &self.model[KEY][key].to_string();
             evidence
                 .extend(Model::new(&self.model).services().map(|(_, it)| it["ports"].to_string()));
         }

@@ -12,12 +12,13 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::config::stack_settings::{Block, KEY, Origin, Setting};
+use crate::config::stack_settings::{Block, KEY, Origin, SITES, Setting, listed_sites};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Extent, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::Model;
+use crate::stacks::model::network::ports;
 use crate::stacks::model::variables::plain;
 use crate::state::Record;
 use crate::state::record::settings::SettingsPlaces;
@@ -179,6 +180,14 @@ impl DeclaredSettings {
         };
         self.errors.extend(errors.into_iter().map(placed));
         self.warnings.extend(warnings.into_iter().map(placed));
+        let foreign_port = foreign_port(Model::new(stack.model), &block);
+        if let Some(port) = foreign_port.filter(|_| stack.model["services"].is_object()) {
+            let problem = ValueError::new(
+                format!("has port {port}, which this stack does not publish"),
+                "a site is asked at port 443 or 80 of the proxy, or at a port of its own stack",
+            );
+            self.errors.push(stack.finding(&format!("{KEY}.{SITES}"), problem));
+        }
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
             // A value in the service's own entry in renew.json wins over the one from the commit.
@@ -280,6 +289,18 @@ pub(crate) fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
 
 fn in_words(Diagnostic { file, line, path, message, .. }: &Diagnostic) -> String {
     format!("{}:{line}: {path}: {message}", file.display())
+}
+
+/// Finds the port of a listed site that is neither the proxy's nor the stack's own. The ports of a
+/// compose service in the host's network are not known before it runs.
+fn foreign_port(model: Model<'_>, block: &Block) -> Option<u16> {
+    let origins = listed_sites(block)?.into_iter().flat_map(|site| site.origins());
+    let mut ports = origins.filter(|it| !it.is_of_proxy()).map(|it| it.port());
+    ports.find(|port| {
+        !model.services().any(|(_, declared)| {
+            declared["network_mode"] == "host" || ports::published(declared).any(|it| it == *port)
+        })
+    })
 }
 
 /// Returns true if a URL leads to a port that the stack publishes on loopback. A commit must not be

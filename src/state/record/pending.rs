@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::move_over::MoveOver;
+use super::sites::SitesBefore;
 use crate::decide::plan::{DesiredService, ServiceKey};
 use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::storage::file::is_zero;
@@ -47,6 +48,9 @@ pub struct Pending {
     /// What the compose services found that have moved over from another directory.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) moves_over: Vec<MoveOver>,
+    /// The sites that answered before the change that is under way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sites: Option<SitesBefore>,
 }
 
 /// A tag that has left the image of another service's release.

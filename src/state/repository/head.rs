@@ -1,5 +1,5 @@
 //! The newest commit that a pass has seen, and what it leaves unchanged. With this one file, a commit
-//! rewrites nothing for the services that it does not touch. No run decides by it.
+//! rewrites nothing for the services that it does not touch. No plan depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! How the last run has left each compose service of a service, compared with git. No run decides by it,
-//! and without it the service counts as not compared.
+//! How the last run has left each compose service of a service, compared with git. Without it the service
+//! counts as not compared. A run reads that of another service only to know if a change is still to come there.
 
 use std::collections::BTreeSet;
 

@@ -124,16 +124,20 @@ impl Holder {
 /// Finds the listener that keeps a port from being bound. The tables do not show if an IPv6
 /// wildcard socket also covers IPv4, so a conflict is confirmed by binding.
 pub fn holder(port: &Port) -> Option<Holder> {
-    // `thread-self` shows the network namespace of the calling thread.
-    let net = Path::new("/proc/thread-self/net");
-    let listed = port.protocol.tables().into_iter().flat_map(|table| {
-        entries(&fs::read_to_string(net.join(table)).unwrap_or_default(), port.protocol)
-    });
+    let listed = own_entries(port.protocol);
     let suspects: Vec<Entry> = listed.filter(|entry| entry.port.overlaps(port)).collect();
     if suspects.is_empty() || !is_in_use(port) {
         return None;
     }
     Some(Holder { process: suspects.iter().find_map(|entry| process_of(entry.inode)) })
+}
+
+/// The listening sockets in the network namespace of the calling thread.
+fn own_entries(protocol: Protocol) -> impl Iterator<Item = Entry> {
+    let net = Path::new("/proc/thread-self/net");
+    protocol.tables().into_iter().flat_map(move |table| {
+        entries(&fs::read_to_string(net.join(table)).unwrap_or_default(), protocol)
+    })
 }
 
 /// Ports inside a container.

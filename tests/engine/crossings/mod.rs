@@ -12,7 +12,7 @@ pub mod generator;
 mod histories;
 mod host;
 mod ledger;
-mod search;
+pub mod search;
 mod steps;
 mod table;
 mod writers;

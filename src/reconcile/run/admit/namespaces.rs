@@ -4,24 +4,32 @@
 //! Without the host's network namespace, for example, `health.local_url` would not reach this host,
 //! and so could not verify a change. This is a check of the admit step, and changes nothing.
 
-use crate::config::Service;
 use crate::decide::plan::{Action, Step};
 use crate::docker::own_container::require_namespace;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
-use crate::sys::container::Namespace;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::sites;
+use crate::sys::container::{self, Namespace};
 
 /// Finds the `actions` that could not be carried out or verified as configured. Only a signal or a
 /// replacement that follows git counts, so healing is never among them.
-pub fn blocked(service: &Service, actions: &[&Action]) -> Blocked {
+pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Blocked {
     let changes = actions.iter().filter(|action| action.follows() || action.step == Step::Signal);
-    changes.filter_map(|action| Some((action.key(), check(service, action.step).err()?))).into_map()
+    changes
+        .filter_map(|action| Some((action.key(), check(scope, plan, action.step).err()?)))
+        .into_map()
 }
 
-fn check(service: &Service, step: Step) -> Result<(), Problem> {
+fn check(scope: RunScope<'_>, plan: &Plan, step: Step) -> Result<(), Problem> {
+    let service = scope.service;
     if service.health.local_url.is_some() {
         require_namespace(Namespace::Network, "health.local_url would not reach this host")?;
+    }
+    if container::lacks(Namespace::Network) && !sites::of_target(scope, plan).is_empty() {
+        require_namespace(Namespace::Network, "verify.sites would not reach this host's proxy")?;
     }
     match step {
         Step::Signal => require_namespace(

@@ -119,7 +119,7 @@ pub fn impossible(
         impossible.extend(blocked_by_unhealthy(&forward, &target.stacks.depends_on(), observation));
         impossible.extend(denied::blocked(scope, plan, &forward));
         impossible.extend(left_files::blocked(scope, plan, &forward)?);
-        impossible.extend(namespaces::blocked(scope.service, &forward));
+        impossible.extend(namespaces::blocked(scope, plan, &forward));
         impossible.extend(paused_dependents::blocked(scope, plan, &forward)?);
     }
     // Check the further images that a container needs, and for blank or encrypted values.

@@ -24,6 +24,7 @@ use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::sites;
 use crate::reconcile::run::snapshots::snapshot_need::{
     SnapshotPlan, due, restarts, running_job, scanner, without_snapshot,
 };
@@ -204,7 +205,7 @@ fn entries(
 }
 
 /// Stops the clients and owners. First notes how healthy they are and whether `health.local_url`
-/// answers, because the change is judged against the time before this stop.
+/// and the sites answer, because the change is judged against the time before this stop.
 fn stop(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -215,6 +216,7 @@ fn stop(
 ) -> Result<(), Problem> {
     let (clients, SnapshotPlan { ties, stopping, .. }) = (scope.cx.clients, snapshot);
     plan.gate(scope).listen_before()?;
+    sites::ask_before(scope, plan, record, &actions)?;
     evidence::collect_from_leaving(scope, plan, &actions, applied);
     applied.remember_addresses(&plan.observation, &actions);
     // The containers that stop have to start again, and these starts are judged like other actions.

@@ -99,6 +99,8 @@ pub fn store(
     }
     report.notes.extend(note_ports(scope, plan, applied, &mut new));
     new.local_url_answered = plan.gate(scope).answered();
+    // The answers from before a change are needed for as long as it is not over.
+    new.pending.sites.take_if(|_| new.attempts.is_empty());
     new.delays = backoff::after_run(scope, plan, old, applied);
     // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
     // refusals to replace tracked files which were written on this host.

@@ -21,6 +21,7 @@ use crate::reconcile::run::change::ordered;
 use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::sites;
 use crate::reconcile::run::snapshots::data_record;
 use crate::reconcile::run::targets::files::{encrypted_env, encrypted_files};
 use crate::reconcile::run::targets::{Target, settings};
@@ -94,6 +95,7 @@ pub fn finish(
     dependents::queue_repairs(scope, plan, applied);
     ordered::report(scope, record, result, report);
     data_record::report(scope, record, applied, report);
+    applied.site_warnings.iter().for_each(|warning| report.warn(warning.clone()));
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
     // A rollback is an inner run, and leaves the following to the run that has started it.
     if !scope.is_rollback() {
@@ -114,6 +116,9 @@ pub fn finish(
         if applied.script_agreed || verified_any || !applied.tried.is_empty() {
             let scripts = Scripts::new(scope.cx, scope.service, &applied.previous_commit);
             report.notes.extend(scripts.after(&plan.target.stacks, &applied.tried, outcome));
+        }
+        if outcome != Outcome::RolledBack {
+            sites::warn_of_routers(scope, plan, &applied.tried, report);
         }
         for note in own_url::notes(scope, plan, applied).unwrap_or_default() {
             log::warn!("{}: {note}", scope.name());

@@ -35,6 +35,7 @@ pub(super) fn adopt(scope: RunScope<'_>, stacks: &Stacks, record: &mut Record) -
     // Without a hold, git's settings apply. If they cannot be read, the last known ones stay.
     if record.hold.is_none() {
         record.settings.latest = declared.unwrap_or(&record.settings.latest).clone();
+        lift_site_failures(scope, record);
         return recorded(scope, record);
     }
     // The service is held after `renew rollback`, so the settings of its release apply.
@@ -44,6 +45,25 @@ pub(super) fn adopt(scope: RunScope<'_>, stacks: &Stacks, record: &mut Record) -
     // asked for a snapshot.
     service.keep_guards_of(&scope.configured.with_settings(declared.map_or(&[], Vec::as_slice)));
     service
+}
+
+/// Takes the versions that have failed for a site out of quarantine, once `verify.sites` is switched
+/// off. The commit that does so then deploys them, and nobody has to log in for `renew retry`.
+/// `health.local_url` fails a change with the same reason, so with that setting they stay.
+fn lift_site_failures(scope: RunScope<'_>, record: &mut Record) {
+    if record.quarantine.is_empty() || scope.is_inner() {
+        return;
+    }
+    let service = scope.configured.with_settings(&record.settings.latest);
+    if service.host_settings.ignores_sites() && service.health.local_url.is_none() {
+        for of_project in record.quarantine.values_mut() {
+            of_project
+                .values_mut()
+                .for_each(|all| all.retain(|it| it.reason != Cause::LocalUrl.key()));
+            of_project.retain(|_, all| !all.is_empty());
+        }
+        record.quarantine.retain(|_, of_project| !of_project.is_empty());
+    }
 }
 
 /// Warns of the settings in git that have no effect.

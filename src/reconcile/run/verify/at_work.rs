@@ -13,6 +13,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 
 use super::failure::Failure;
+use super::sites::SiteCheck;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::DECLARED;
@@ -53,6 +54,8 @@ pub struct WorkCheck {
     began: (Duration, DateTime<Utc>),
     /// How long the measurement lasts at least.
     window: Duration,
+    /// The sites whose silence has failed the change.
+    sites: SiteCheck,
 }
 
 impl WorkCheck {
@@ -64,6 +67,7 @@ impl WorkCheck {
         record: &Record,
         applied: &Applied,
         failure: Option<&Failure>,
+        sites: SiteCheck,
     ) -> Result<WorkCheck, Problem> {
         let clients = scope.cx.clients;
         let (mut meters, mut overdue, mut window) = (Vec::new(), Vec::new(), WINDOW_MIN);
@@ -106,7 +110,7 @@ impl WorkCheck {
             }
         }
         let began = (clients.clock.monotonic(), clients.clock.now());
-        Ok(WorkCheck { meters, overdue, began, window })
+        Ok(WorkCheck { meters, overdue, began, window, sites })
     }
 
     /// Waits for the end of the measurement. The compose services that are at work, or have come up
@@ -138,7 +142,7 @@ impl WorkCheck {
             if has_come_up(scope, applied, &container.key(), &seen)
                 || is_over
                     && is_blamed_for_url(applied, &container.key())
-                    && plan.gate(scope).answers()?
+                    && answers_now(scope, plan, applied, &mut self.sites)?
             {
                 undecided.insert(container.key(), "it came up only after its timeout".to_owned());
             } else {
@@ -266,6 +270,19 @@ fn has_come_up(scope: RunScope<'_>, applied: &Applied, key: &ServiceKey, seen: &
         seen.is_healthy() && seen.failed_probes == 0 || lacked_port && seen.health.is_none();
     let ports = applied.initial_state.ports_of(key);
     is_well && seen.has_process() && ports.first_missing(scope.cx.clients, seen) == Ok(None)
+}
+
+/// Returns true if the `sites` that have failed the change answer now, or else `health.local_url`.
+fn answers_now(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    applied: &mut Applied,
+    sites: &mut SiteCheck,
+) -> Result<bool, Problem> {
+    match sites.answer_after_all(scope, plan, applied)? {
+        Some(answers) => Ok(answers),
+        None => plan.gate(scope).answers(),
+    }
 }
 
 fn is_blamed_for_url(applied: &Applied, key: &ServiceKey) -> bool {

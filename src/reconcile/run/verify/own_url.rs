@@ -1,4 +1,5 @@
-//! Checks after a change that the service's own URL, `health.local_url`, still answers.
+//! Checks after a change that the service's own URL, `health.local_url`, still answers, and then that
+//! its sites do. Both have one `verify.timeout` together, and fail a change in the same way.
 //!
 //! The commonest cause of silence is not the new version but an outdated address. Suppose that the
 //! URL leads to an nginx `proxy` in front of `api`, and that the new `api` container has got
@@ -10,7 +11,10 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
+use super::sites::SiteCheck;
+use crate::clients::tracker::Doing;
 use crate::config::value::choice::UpdateOrder;
+use crate::decide::answers::Phase;
 use crate::decide::needs::DECLARED;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
@@ -18,15 +22,15 @@ use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
-use crate::reconcile::preflight::quorum_gate::OwnUrl;
+use crate::reconcile::preflight::quorum_gate::{ASK_EVERY, OwnUrl};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::behind::{behind, host_names};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::verify::Verdict;
 use crate::reconcile::verify::neighbours::Neighbours;
+use crate::reconcile::verify::{Verdict, poll_again};
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::wait::Resumable;
@@ -34,7 +38,7 @@ use crate::wait::Resumable;
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
 
-/// The wait for `health.local_url`.
+/// The wait for `health.local_url` and the sites.
 pub struct UrlCheck {
     /// The changed compose services, which are suspected if the URL stays silent.
     changed: BTreeSet<ServiceKey>,
@@ -45,6 +49,7 @@ pub struct UrlCheck {
     since: Duration,
     /// How long the URL may stay silent: `verify.timeout`.
     patience: Duration,
+    sites: SiteCheck,
 }
 
 impl UrlCheck {
@@ -52,7 +57,9 @@ impl UrlCheck {
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
         let mut changed = BTreeSet::new();
         // A service that is being taken down (`is_leaving`) is not expected to answer.
-        if scope.service.health.local_url.is_some() && !scope.service.is_leaving() {
+        let has_sites =
+            scope.service.host_settings.verifies_sites() || record.pending.sites.is_some();
+        if (scope.service.health.local_url.is_some() || has_sites) && !scope.service.is_leaving() {
             let comparison = Comparison::new(plan, record);
             // A change is whatever has created containers, deployed a part of the target or undone
             // a failed change, also in an earlier run that did not verify it (`unproven`).
@@ -82,11 +89,12 @@ impl UrlCheck {
             }
         }
         let since = scope.cx.clients.clock.monotonic();
-        UrlCheck { changed, stale, since, patience: scope.service.verify.timeout }
+        let sites = SiteCheck::new(scope, plan, (record, applied), &changed);
+        UrlCheck { changed, stale, since, patience: scope.service.verify.timeout, sites }
     }
 
-    /// Waits for the URL to answer. If it did not answer before the change, its silence proves
-    /// nothing.
+    /// Waits for the URL and the sites to answer. The silence of one that did not answer before the
+    /// change proves nothing. Returns the sites that have failed the change.
     ///
     /// # Errors
     /// Fails if renew is asked to stop, or TLS cannot be set up.
@@ -95,7 +103,7 @@ impl UrlCheck {
         scope: RunScope<'_>,
         plan: &Plan,
         applied: &mut Applied,
-    ) -> Resumable<()> {
+    ) -> Resumable<SiteCheck> {
         while !self.changed.is_empty() {
             // At most two rounds: a short wait before the dependents are restarted, and then the
             // full one.
@@ -105,19 +113,65 @@ impl UrlCheck {
             } else {
                 self.patience.min(RESTART_AFTER)
             };
-            match plan.gate(scope).own_url(self.since, patience)? {
-                OwnUrl::Answers | OwnUrl::Unknown => break,
-                OwnUrl::Silent(message) if has_nothing_to_restart => {
-                    let verdict = self.judge_silence(scope, plan, applied, message)?;
-                    let blamed = behind_url(scope, plan, &self.changed);
-                    applied.verdicts.extend(blamed.into_iter().map(|key| (key, verdict.clone())));
-                    break;
-                }
-                OwnUrl::Silent(_) => self.restart_stale(scope, plan, applied),
+            let url = plan.gate(scope).own_url(self.since, patience)?;
+            if !matches!(url, OwnUrl::Silent(_)) {
+                self.await_sites(scope, plan, applied, patience)?;
             }
+            let blamed = match url {
+                OwnUrl::Silent(message) if has_nothing_to_restart => {
+                    self.sites = SiteCheck::default();
+                    let suspects = behind_url(scope, plan, &self.changed).into_iter();
+                    suspects.map(|key| (key, message.clone())).collect()
+                }
+                OwnUrl::Answers | OwnUrl::Unknown if self.sites.is_done() => break,
+                OwnUrl::Answers | OwnUrl::Unknown if has_nothing_to_restart => {
+                    self.sites.conclude(scope, plan, applied, patience)?
+                }
+                OwnUrl::Answers | OwnUrl::Unknown => {
+                    // A worker that depends on `web` has no part in the answer of its site.
+                    let needed = self.sites.needed(plan);
+                    self.stale.retain(|_, (dependent, _)| needed.contains(&dependent.key()));
+                    self.restart_stale(scope, plan, applied);
+                    continue;
+                }
+                OwnUrl::Silent(_) => {
+                    self.restart_stale(scope, plan, applied);
+                    continue;
+                }
+            };
+            for (key, message) in blamed {
+                let verdict = self.judge_silence(scope, plan, applied, message)?;
+                applied.verdicts.insert(key, verdict);
+            }
+            break;
         }
         self.changed.clear();
-        Ok(())
+        Ok(std::mem::take(&mut self.sites))
+    }
+
+    /// Returns true if a site that has to answer was asked, and is still waited for.
+    pub fn has_silent_site(&self) -> bool {
+        self.sites.has_silent_site()
+    }
+
+    /// Asks the sites until none is left, or `patience` is over.
+    fn await_sites(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+        patience: Duration,
+    ) -> Resumable<()> {
+        let clients = scope.cx.clients;
+        let now = clients.clock.monotonic();
+        if !self.sites.is_early(now) {
+            self.sites.poll(scope, plan, applied)?;
+            if self.sites.is_done() || now - self.since >= patience {
+                return Ok(());
+            }
+        }
+        clients.show(Doing::new(Phase::Verifying, "the sites"));
+        Err(poll_again(clients, ASK_EVERY))
     }
 
     /// Returns the verdict for a URL that has stayed silent. It is bad, unless somebody has stopped
@@ -166,7 +220,7 @@ impl UrlCheck {
             let grace = stack.model().longest_stop(&[name]);
             match restart::dependent(&launcher, &container, replaced, grace) {
                 Ok(true) => {
-                    log::info!(target: STEP_LOG, "{}: restart {name} (local_url is silent)", scope.name());
+                    log::info!(target: STEP_LOG, "{}: restart {name} (local_url or a site is silent)", scope.name());
                     applied.restarted.insert(key);
                 }
                 Ok(false) => {}
@@ -214,7 +268,7 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
             let starts_first =
                 scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
             let what = match applied.restarted.contains(&dependent) {
-                true => "was restarted, because local_url was silent",
+                true => "was restarted, because local_url or a site was silent",
                 // Under `start_first`, a URL that answers shows that the new address was found.
                 false if starts_first && plan.gate(scope).answered().is_some() => continue,
                 false if has_moved => "runs on and may keep the old one",

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::failure;
 use crate::decide::plan::{Action, Lifetime, ServiceKey};
@@ -16,8 +17,8 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::verify::Watch;
 use crate::reconcile::verify::subject::{Subject, Watched};
+use crate::reconcile::verify::{Verdict, Watch};
 use crate::stacks::model::storage::data::written_by;
 use crate::state::Record;
 use crate::wait::{Halt, Resumable};
@@ -29,6 +30,8 @@ pub struct Soak {
     second_poll: Watch,
     /// The watch of the good containers, once it has begun.
     watch: Option<Watch>,
+    /// Their watch while a site keeps the run waiting.
+    later_watch: Option<Watch>,
     /// True if the run only repairs containers, so that no rollback and no lease slot depend on the
     /// watch. The soak then ends early when another container dies.
     yields_to_fault: bool,
@@ -62,7 +65,8 @@ impl Soak {
             && scope.service.lease.is_none()
             && started(plan, applied).iter().all(|key| record.service(key).is_some())
             && Comparison::new(plan, record).changed(applied).is_empty();
-        Soak { second_poll: Watch::new(scope.cx.clients, crashed), watch: None, yields_to_fault }
+        let second_poll = Watch::new(scope.cx.clients, crashed);
+        Soak { second_poll, watch: None, later_watch: None, yields_to_fault }
     }
 
     /// Watches until a whole `verify.soak` has passed without a restart.
@@ -96,6 +100,29 @@ impl Soak {
         }
         applied.verdicts.extend(watch.verdicts());
         Ok(())
+    }
+
+    /// Polls the containers once more after the soak. Returns true if one is no longer good.
+    ///
+    /// A version that answers 503 while it starts may crash later. Its probation cannot begin while
+    /// the run waits for its site, so the run has to notice that itself.
+    pub fn fails_later(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<bool> {
+        let clients = scope.cx.clients;
+        let watch = self.later_watch.get_or_insert_with(|| {
+            let watched = started(plan, applied).into_iter();
+            Watch::new(clients, watched.map(|key| subject(scope, plan, applied, &key)).collect())
+        });
+        match watching(clients, watch, |watch| watch.soak(clients, Duration::ZERO)) {
+            Err(Halt::Wait(_)) => return Ok(false),
+            result => result?,
+        }
+        applied.verdicts.extend(watch.verdicts());
+        Ok(watch.verdicts().any(|(_, verdict)| verdict != Verdict::Good))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the published ports and container names that two stacks of one host both want, for
+//! Finds the published ports, container names and routers of Traefik that two stacks of one host both want, for
 //! `renew validate --compose`. Compose sees one stack at a time, so it cannot tell that `shop` and
 //! `wiki` both publish port 80. Pure.
 
@@ -9,9 +9,11 @@ use super::reading::Reading;
 use super::sources::{finding, own_keys};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, HostGlob, Service};
-use crate::problem::Cause;
+use crate::decide::plan::ServiceKey;
+use crate::problem::{Cause, ROUTER_TAKEN};
 use crate::stacks::model::Model;
-use crate::stacks::model::network::ports;
+use crate::stacks::model::network::traefik::{self, Router};
+use crate::stacks::model::network::{ports, sites};
 use crate::sys::net::ports::Port;
 
 /// The ports and names that the stacks checked so far want, keyed by a phrase such as
@@ -19,15 +21,21 @@ use crate::sys::net::ports::Port;
 #[derive(Default)]
 pub(super) struct Claims(BTreeMap<String, Vec<Claim>>);
 
-/// The wish of one compose service for one published port or container name.
+/// The wish of one compose service for one thing that a host has only once.
 struct Claim {
-    /// `None` for a container name.
-    port: Option<Port>,
+    wanted: Wanted,
     compose_service: String,
     /// The first compose file of its stack.
     stack: PathBuf,
     /// Patterns for the names of the hosts that run the stack. Empty means every host.
     hosts: Vec<HostGlob>,
+}
+
+enum Wanted {
+    Port(Port),
+    ContainerName,
+    /// A router with its name and its options. Stacks may share one that they define alike.
+    Router(String, Router),
 }
 
 impl Claims {
@@ -47,21 +55,29 @@ impl Claims {
             if declared["scale"] == 0 || declared["deploy"]["replicas"] == 0 {
                 continue;
             }
-            let claim = |port| Claim {
-                port,
+            let claim = |wanted| Claim {
+                wanted,
                 compose_service: name.clone(),
                 stack: reading.main().to_owned(),
                 hosts: service.hosts.clone(),
             };
             if let Some(container) = declared["container_name"].as_str() {
-                claims.push((format!("the container name {container}"), claim(None)));
+                claims.push((
+                    format!("the container name {container}"),
+                    claim(Wanted::ContainerName),
+                ));
+            }
+            let key = ServiceKey::new(model.project(), name);
+            for (router, options) in traefik::routers(&key, &sites::labels(declared)) {
+                let what = format!("the Traefik router {router}");
+                claims.push((what, claim(Wanted::Router(router, options))));
             }
             for port in ports::wanted(declared).into_iter().flatten() {
                 // Skip a port whose address on the host is made up.
                 if !port.address.is_some_and(|it| reading.stand_ins.occur_in(&it.to_string())) {
                     claims.push((
                         format!("port {}/{}", port.number, port.protocol.name()),
-                        claim(Some(port)),
+                        claim(Wanted::Port(port)),
                     ));
                 }
             }
@@ -70,7 +86,10 @@ impl Claims {
         for (what, claim) in &claims {
             let mut earlier = self.0.get(what).into_iter().flatten();
             let Some(other) = earlier.find(|it| it.meets(claim)) else { continue };
-            let number = claim.port.map(|it| i32::from(it.number));
+            let number = match claim.wanted {
+                Wanted::Port(port) => Some(i32::from(port.number)),
+                Wanted::ContainerName | Wanted::Router(..) => None,
+            };
             // A range such as `8000-8010` gets one warning: stay silent if the port before this one
             // has clashed with the same stack.
             if number.is_none_or(|it| !clashes.contains(&(&other.stack, it - 1))) {
@@ -86,7 +105,7 @@ impl Claims {
 }
 
 impl Claim {
-    /// Returns true if both claims can be on the same host, and their ports (if any) overlap.
+    /// Returns true if both claims can be on the same host, and cannot both be granted.
     fn meets(&self, other: &Claim) -> bool {
         // True if the first list stands for every host, or if one of its patterns matches an entry
         // of the second.
@@ -94,22 +113,31 @@ impl Claim {
             left.is_empty()
                 || left.iter().any(|it| right.iter().any(|host| it.matches(host.as_str())))
         };
-        (covers(&self.hosts, &other.hosts) || covers(&other.hosts, &self.hosts))
-            && self.port.zip(other.port).is_none_or(|(left, right)| left.overlaps(&right))
+        let collides = match (&self.wanted, &other.wanted) {
+            (Wanted::Port(left), Wanted::Port(right)) => left.overlaps(right),
+            (Wanted::Router(_, left), Wanted::Router(_, right)) => left != right,
+            _ => true,
+        };
+        collides && (covers(&self.hosts, &other.hosts) || covers(&other.hosts, &self.hosts))
     }
 
-    /// Words the warning that `other` wants the same port or name (`what`) as this claim.
+    /// Words the warning that `other` wants the same thing (`what`) as this claim.
     fn warning(&self, what: &str, other: &Claim, reading: &Reading<'_>) -> Diagnostic {
-        let (key, cause, value) = match self.port {
-            Some(port) => ("ports", Cause::PortTaken, port.number.to_string()),
-            None => ("container_name", Cause::NameTaken, String::new()),
+        let (key, cause, value) = match &self.wanted {
+            Wanted::Port(port) => ("ports", Cause::PortTaken, port.number.to_string()),
+            Wanted::ContainerName => ("container_name", Cause::NameTaken, String::new()),
+            Wanted::Router(name, _) => {
+                ("labels", ROUTER_TAKEN.cause(), format!(".routers.{name}."))
+            }
         };
         let name = self.compose_service.as_str();
         // Find the line to point to: among the values under `key` of this compose service, prefer
-        // the first that contains the port number (`false` sorts first).
+        // the first that has the port or the router (`false` sorts first).
         let places =
             reading.sources.scalars().filter(|(_, it)| own_keys(it).take(2).eq([name, key]));
-        let place = places.min_by_key(|(_, it)| !it.value.contains(&value));
+        let place = places.min_by_key(|(_, it)| {
+            !it.value.contains(&value) && !own_keys(it).any(|key| key.contains(&value))
+        });
         let (file, line) = place.map_or((reading.main(), None), |(file, it)| (file, Some(it.line)));
         let (rival, stack) = (&other.compose_service, other.stack.display());
         let message = format!("{name} claims {what}, and so does {rival} in {stack}");

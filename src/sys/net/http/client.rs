@@ -1,6 +1,7 @@
 //! The one implementation of [`Http`], on ureq. Settings that could surprise are set here, once:
 //! no redirects, no errors by status, small buffers, no proxy unless asked for.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use ureq::{Agent, Body};
 use super::authorities::{SYSTEM_ROOTS, authorities};
 use super::error::{CONNECT_MAX, HttpError, error_from};
 use super::message::{Head, Method, Request, Response};
-use super::names::CachingResolver;
+use super::names::{CachingResolver, FixedAddress};
 use super::proxy::{proxy_for, usable};
 use super::unix_transport::{BUFFER_BYTES, NoNames, UnixConnector};
 use crate::sys::env;
@@ -112,6 +113,14 @@ impl Client {
     /// None in practice; see [`Client::tcp`].
     pub fn from_environment() -> Result<Client, HttpError> {
         Client::tcp_with_roots(Path::new(SYSTEM_ROOTS), Via::Environment)
+    }
+
+    /// A client that sends every request to `address`, whatever host its URL names, and accepts any
+    /// certificate.
+    pub(crate) fn to(address: SocketAddr) -> Result<Client, HttpError> {
+        let config = tls::configure(common(), &TlsTrust::Anyone, None)?.build();
+        let agent = Agent::with_parts(config, DefaultConnector::default(), FixedAddress(address));
+        Ok(Client { agent, via: Via::Direct })
     }
 
     /// A client over the Unix socket at `path`; all its requests end when `cancel` is set.

@@ -1,6 +1,7 @@
 //! Caches name look-ups for some seconds. ureq resolves before every request, even on an open
 //! connection, and starts a thread each time, even for an address with a port.
 
+use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -18,6 +19,18 @@ type Place = (Option<Scheme>, Option<Authority>);
 
 /// The lifetime of a cached result: about as long as ureq keeps an idle connection.
 const GOOD_FOR: Duration = Duration::from_secs(10);
+
+/// A resolver that looks nothing up, and has one address for every name.
+#[derive(Debug)]
+pub(super) struct FixedAddress(pub SocketAddr);
+
+impl Resolver for FixedAddress {
+    fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
+        let mut found = self.empty();
+        found.push(self.0);
+        Ok(found)
+    }
+}
 
 /// A resolver that caches successful look-ups with their time.
 #[derive(Debug, Default)]

@@ -9,7 +9,9 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::{fs, io};
 
-use super::{Entry, InnerPorts, Protocol, entries, is_in, processes, sockets_of};
+use super::{
+    Entry, InnerPorts, Port, Protocol, entries, is_in, own_entries, processes, sockets_of,
+};
 use crate::sys::process::identity::Identity;
 
 /// A socket that others can reach.
@@ -23,6 +25,17 @@ impl Socket {
     pub fn port(&self) -> (u16, Protocol) {
         (self.0.port.number, self.0.port.protocol)
     }
+
+    /// Its port with its address.
+    pub fn host_port(&self) -> Port {
+        self.0.port
+    }
+}
+
+/// The TCP sockets of renew's own network that listen on one of these ports.
+pub(crate) fn host_sockets(numbers: &BTreeSet<u16>) -> Vec<Socket> {
+    let wanted = own_entries(Protocol::Tcp).filter(|entry| numbers.contains(&entry.port.number));
+    wanted.map(Socket).collect()
 }
 
 /// The sockets in the network of a container. `None` if renew cannot see its first process, which has

@@ -1,0 +1,228 @@
+//! Chooses the sites to which `verify.sites` holds a change, and asks them right before it. Changes
+//! no container. `verify::sites` asks them again afterwards.
+//!
+//! A change of `shop` is held to the sites of its own stack. A change of the proxy is also held to
+//! those of every other stack that has the setting, unless that is `contained`: a stack that is not
+//! trusted must not be able to block the proxy.
+//!
+//! Only a site that answers now has to answer afterwards. The answers go into the record, which is
+//! stored before a file moves or a container stops, since nobody can ask the old version after a
+//! kill of renew.
+
+use std::collections::BTreeSet;
+
+use super::behind::behind;
+use super::comparison::Comparison;
+use super::plan::Plan;
+use super::scope::{LockedRecord, RunScope};
+use crate::config::stack_settings::listed_sites;
+use crate::decide::needs::Keys;
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT};
+use crate::docker::engine::Container;
+use crate::problem::{Problem, ROUTER_TAKEN};
+use crate::reconcile::report::ServiceReport;
+use crate::reconcile::sites::named::{self, Source, StackSite};
+use crate::reconcile::sites::proxies::{Proxies, is_on_host};
+use crate::reconcile::sites::routers;
+use crate::state::Record;
+use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
+use crate::sys::threads::overlap::side_by_side;
+
+/// A site with the name of its service.
+pub type ServiceSite = (String, StackSite);
+
+/// Returns false if the run can be held to no site, whatever it changes. That needs no question.
+pub fn may_apply(scope: RunScope<'_>, plan: &Plan) -> bool {
+    plan.actions.iter().any(|action| action.step != Step::Nothing)
+        && (scope.service.host_settings.verifies_sites()
+            || plan.observation.containers.iter().any(may_be_proxy))
+}
+
+/// Asks the sites before `actions` begin, and stores those that answer.
+pub fn ask_before(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &mut LockedRecord<'_>,
+    actions: &[Action],
+) -> Result<(), Problem> {
+    // Stored answers belong to a change that has begun, and it is judged by them. Only a change
+    // that has failed and was left in place is over although its answers are still there.
+    let is_over = !record.attempts.is_empty() && !is_changing(record);
+    let goes_back = scope.is_rollback()
+        || !record.data.removed.is_empty()
+        || actions.iter().any(|action| plan.undoes(action));
+    let changed = changed_by(plan, record, actions);
+    if goes_back || changed.is_empty() || record.pending.sites.is_some() && !is_over {
+        return Ok(());
+    }
+    record.pending.sites = None;
+    let Some((proxies, sites)) = held_to(scope, plan, record, &changed)? else { return Ok(()) };
+    let (at, timeout) = (scope.now(), scope.service.health.timeout);
+    let answered = side_by_side(&sites, |(service, named)| {
+        let (reply, proxy) = proxies.ask(named, None, timeout);
+        let (status, proxy) = reply.answer().zip(proxy)?;
+        let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
+        Some(AnsweredSite {
+            service: service.clone(),
+            site: named.site.to_string(),
+            status,
+            proxy: proxy.key(),
+            proxy_container: proxy.id.0.clone(),
+            containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),
+        })
+    });
+    let answered = Vec::from_iter(answered.into_iter().flatten());
+    let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
+    record.pending.sites =
+        (!answered.is_empty()).then_some(SitesBefore { at, answered, addresses });
+    // If the disk is full, the attempt cannot be stored either, and that stops the change.
+    if record.pending.sites.is_some()
+        && let Err(problem) = record.store()
+    {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    Ok(())
+}
+
+/// Returns the note of `renew plan` that names the sites. Asks none of them.
+pub fn foresee(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+) -> Result<Option<String>, Problem> {
+    let changed = changed_by(plan, record, &plan.actions);
+    let sites = held_to(scope, plan, record, &changed)?.map(|(_, sites)| sites).unwrap_or_default();
+    let names: BTreeSet<String> = sites.iter().map(|(_, named)| named.site.to_string()).collect();
+    let names = Vec::from_iter(names).join(", ");
+    let note = format!("these sites must answer after the change, if they do before it: {names}");
+    Ok((!sites.is_empty()).then_some(note))
+}
+
+/// Warns of the routers that `actions` bring, and that another stack has too. This needs no setting.
+pub fn warn_of_routers(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    actions: &[Action],
+    report: &mut ServiceReport,
+) {
+    if scope.cx.config.acknowledges(Some(scope.service), &ROUTER_TAKEN.cause()) {
+        return;
+    }
+    let is_made = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
+    match routers::clashes(scope.cx.clients, &plan.target.effective_stacks().list, is_made) {
+        Ok(clashes) => clashes.into_iter().for_each(|warning| report.warn(warning)),
+        Err(problem) => log::warn!("{}: cannot compare the routers: {problem}", scope.name()),
+    }
+}
+
+/// The sites of the version that is to run. There are none without the setting.
+pub fn of_target(scope: RunScope<'_>, plan: &Plan) -> Vec<StackSite> {
+    if !scope.service.host_settings.verifies_sites() {
+        return Vec::new();
+    }
+    named::of_stacks(&plan.target.effective_stacks().list, &plan.observation.record.settings.latest)
+}
+
+/// The sites of the release that the target still names. Any other site of the target is new, and
+/// an answer for it can only come from a page that the proxy has for any name.
+pub fn kept(target: &[StackSite], record: &Record) -> Vec<StackSite> {
+    let listed_before = Vec::from_iter(record.settings.released.iter().filter_map(listed_sites));
+    // The first list of a stack describes what there is already. A later entry is new.
+    let is_new = |named: &StackSite| {
+        named.source == Source::List
+            && !listed_before.is_empty()
+            && !listed_before.iter().any(|list| list.contains(&named.site))
+    };
+    let mut sites = named::of_release(record);
+    sites.retain(|old| !is_new(old) && target.iter().any(|new| new.site == old.site));
+    sites
+}
+
+/// The deployed sites of the other services that have the setting, and are not changing themselves.
+pub fn of_others(scope: RunScope<'_>) -> Vec<ServiceSite> {
+    let mut sites = Vec::new();
+    for other in scope.cx.config.here().filter(|it| it.contained.is_none() && !it.is_leaving()) {
+        let name = other.name.as_str();
+        let record = (name != scope.name()).then(|| scope.cx.state.record(name).ok()).flatten();
+        let Some(record) = record.filter(|record| !is_changing(record)) else { continue };
+        if other.with_settings(&record.settings.latest).host_settings.verifies_sites() {
+            sites.extend(named::of_release(&record).into_iter().map(|it| (name.to_owned(), it)));
+        }
+    }
+    sites
+}
+
+/// Returns true if a run has begun to change the service of a `record`, and has not finished.
+pub fn is_changing(record: &Record) -> bool {
+    let mut attempts = record.attempts.values().flat_map(|all| all.values());
+    attempts.any(|attempt| !attempt.ended) || !record.data.stopped.is_empty()
+}
+
+/// The compose services that `actions` change or add. Healing is no change.
+pub fn changed_by(plan: &Plan, record: &Record, actions: &[Action]) -> Keys {
+    let comparison = Comparison::new(plan, record);
+    let is_change = |action: &&Action| {
+        action.step != Step::Nothing && comparison.is_change(action)
+            || action.makes() && record.service(&action.key()).is_none()
+    };
+    actions.iter().filter(is_change).map(Action::key).collect()
+}
+
+/// Finds the sites to which a change of these compose services is held, and the proxies for them.
+/// Returns `None`, without a question to the engine, if there can be none.
+fn held_to(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    changed: &Keys,
+) -> Result<Option<(Proxies, Vec<ServiceSite>)>, Problem> {
+    // An earlier release may well lack a site, and a person has asked for it all the same.
+    let is_ordered = record.order.is_some() || record.hold.is_some();
+    if scope.service.host_settings.ignores_sites() || scope.service.is_leaving() || is_ordered {
+        return Ok(None);
+    }
+    let is_changed = |named: &StackSite| changed.iter().any(|key| key.project == named.project);
+    let own = kept(&of_target(scope, plan), record);
+    let mut sites = Vec::from_iter(own.into_iter().map(|it| (scope.name().to_owned(), it)));
+    let changed_proxies = changed_proxies(plan, changed);
+    if changed_proxies.is_empty() {
+        sites.retain(|(_, named)| is_changed(named));
+    } else {
+        sites.extend(of_others(scope));
+    }
+    if sites.is_empty() {
+        return Ok(None);
+    }
+    let proxies = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
+    sites.retain(|(service, named)| {
+        let ways = proxies.ways_to(named, None);
+        let is_concerned = service == scope.name() && is_changed(named)
+            || ways.iter().any(|(proxy, ..)| changed_proxies.contains(&proxy.key()));
+        is_concerned && !ways.is_empty() && !proxies.is_at_rest(named)
+    });
+    Ok(Some((proxies, sites)))
+}
+
+/// The compose services that may be a proxy, and that change or need something that does, such as a
+/// filter for the engine's socket.
+fn changed_proxies(plan: &Plan, changed: &Keys) -> Keys {
+    let proxies =
+        plan.observation.containers.iter().filter(|it| may_be_proxy(it)).map(Container::key);
+    proxies.filter(|proxy| !behind(plan, [proxy.clone()]).is_disjoint(changed)).collect()
+}
+
+fn may_be_proxy(container: &Container) -> bool {
+    is_on_host(container)
+        || container.ports.iter().any(|it| [HTTPS_PORT, HTTP_PORT].contains(&it.number))
+}
+
+fn addresses_of(container: &Container) -> impl Iterator<Item = ContainerAddress> {
+    container.networks.iter().flat_map(move |network| {
+        network.addresses.iter().map(move |address| ContainerAddress {
+            key: container.key(),
+            network: network.name.clone(),
+            address: *address,
+        })
+    })
+}

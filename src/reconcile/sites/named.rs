@@ -1,0 +1,120 @@
+//! Lists the sites of a service, either as git has them or as they are deployed.
+//!
+//! The sites of a stack are those under `sites` in its `x-renew`. Without that list they are those
+//! that its compose services name for a proxy, as in the labels of Traefik.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::config::stack_settings::{Block, listed_sites};
+use crate::decide::plan::{Lifetime, ServiceKey};
+use crate::decide::sites::Site;
+use crate::stacks::model::network::sites::named_by;
+use crate::stacks::stack::Stack;
+use crate::state::Record;
+
+/// A site with the stack that names it.
+#[derive(Debug, Clone)]
+pub struct StackSite {
+    pub site: Site,
+    pub project: String,
+    pub source: Source,
+    /// The compose services that may serve it: those with the label, or all if it is listed.
+    pub servers: BTreeSet<ServiceKey>,
+}
+
+/// The place that names a site.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// A label or a variable, from which the proxy learns each new address of the container.
+    Label,
+    /// The list in `x-renew`.
+    List,
+}
+
+/// A compose service that has replicas.
+struct Member<'a> {
+    name: &'a String,
+    definition: &'a Value,
+    /// True if it may be a job that ends. An app without a restart policy looks the same.
+    may_end: bool,
+}
+
+/// The sites of resolved `stacks`, whose `x-renew` is among the `blocks`.
+pub fn of_stacks(stacks: &[Stack], blocks: &[Block]) -> Vec<StackSite> {
+    let mut sites = Vec::new();
+    for model in stacks.iter().map(Stack::model) {
+        let members = model.services().filter(|(_, it)| model.replicas(it) > 0);
+        let members = members.map(|(name, definition)| Member {
+            name,
+            definition,
+            may_end: model.lifetime(name, definition) == Lifetime::OneShot,
+        });
+        sites.extend(of_project(model.project(), members.collect(), blocks));
+    }
+    sites
+}
+
+/// The sites of the release in a `record`, under the `x-renew` of its last run.
+pub fn of_release(record: &Record) -> Vec<StackSite> {
+    let mut sites = Vec::new();
+    for (project, recorded) in &record.projects {
+        let members = recorded.services.iter().filter(|(_, it)| it.replicas > 0);
+        let members = members.map(|(name, it)| Member {
+            name,
+            definition: &it.definition["service"],
+            may_end: it.completed,
+        });
+        sites.extend(of_project(project, members.collect(), &record.settings.latest));
+    }
+    sites
+}
+
+fn of_project(project: &str, mut members: Vec<Member<'_>>, blocks: &[Block]) -> Vec<StackSite> {
+    // If a service has several stacks, a block tells its stack by the names of the compose services.
+    let is_own = |block: &&Block| {
+        block.only_for.as_ref().is_none_or(|own| members.iter().all(|it| own.contains(it.name)))
+    };
+    let listed = blocks.iter().filter(is_own).find_map(listed_sites);
+    // A job that has ended is no stopped server, which would keep a listed site from being asked.
+    if listed.is_some() && members.iter().any(|it| !it.may_end) {
+        members.retain(|it| !it.may_end);
+    }
+    let source = if listed.is_some() { Source::List } else { Source::Label };
+    let mut servers: BTreeMap<Site, BTreeSet<ServiceKey>> = BTreeMap::new();
+    for Member { name, definition, .. } in members {
+        let key = ServiceKey::new(project, name);
+        for site in listed.clone().unwrap_or_else(|| named_by(&key, definition)) {
+            servers.entry(site).or_default().insert(key.clone());
+        }
+    }
+    let with_stack = |(site, servers)| StackSite { site, project: project.into(), source, servers };
+    servers.into_iter().map(with_stack).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_list_takes_the_place_of_the_labels_of_its_own_stack() {
+        let (web, declared) = ("web".to_owned(), json!({ "environment": { "VIRTUAL_HOST": "a" } }));
+        let found = |settings: Value, only_for: Option<&str>| {
+            let block = Block { settings, only_for: only_for.map(|it| [it.to_owned()].into()) };
+            let sites = of_project(
+                "shop",
+                vec![Member { name: &web, definition: &declared, may_end: true }],
+                &[block],
+            );
+            Vec::from_iter(sites.iter().map(|it| it.site.to_string())).join(" ")
+        };
+        assert_eq!(found(json!({}), None), "a");
+        assert_eq!(found(json!({ "sites": ["b", "c/up"] }), None), "b c/up");
+        assert_eq!(found(json!({ "sites": "b" }), Some("web")), "b");
+        assert_eq!(found(json!({ "sites": [] }), None), "");
+        assert_eq!(found(json!({ "sites": ["b"] }), Some("wiki")), "a");
+    }
+}

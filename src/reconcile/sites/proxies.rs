@@ -1,0 +1,160 @@
+//! Finds the containers of this host at which a site can be asked, and asks them.
+//!
+//! A site's name comes from a commit, so it never decides where a request goes. The address is
+//! always one at which a running container publishes the port, or listens in the host's network.
+//! For the ports 443 and 80 that may be any container, which is then called the *proxy*. Any other
+//! port has to belong to the site's own stack.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use super::named::StackSite;
+use crate::clients::Clients;
+use crate::decide::plan::{ServiceKey, StopTool};
+use crate::decide::sites::{Origin, Reply};
+use crate::docker::engine::{Container, State};
+use crate::health::ask_site;
+use crate::problem::Problem;
+use crate::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
+use crate::sys::net::ports::{Port, Protocol};
+
+/// One poll of the containers of the host.
+pub struct Proxies {
+    /// All containers, running or not.
+    pub containers: Vec<Container>,
+    /// The addresses that take requests, each with the index of its container.
+    entrances: Vec<(usize, SocketAddr)>,
+}
+
+impl Proxies {
+    /// Finds the containers that have the ports of these `sites`.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn find<'s>(
+        clients: &Clients<'_>,
+        sites: impl Iterator<Item = &'s StackSite>,
+    ) -> Result<Proxies, Problem> {
+        let ports: BTreeSet<u16> =
+            sites.flat_map(|it| it.site.origins()).map(Origin::port).collect();
+        let containers = clients.engine()?.lasting_containers()?;
+        let running = || containers.iter().enumerate().filter(|(_, it)| it.state == State::Running);
+        let mut held: Vec<(usize, Port)> = Vec::new();
+        for (index, container) in running() {
+            let is_wanted = |it: &&Port| it.protocol == Protocol::Tcp && ports.contains(&it.number);
+            held.extend(container.ports.iter().filter(is_wanted).map(|port| (index, *port)));
+        }
+        // Any other listener on these ports counts if a container in the host's network has it.
+        let mut others = host_sockets(&ports);
+        others.retain(|socket| !held.iter().any(|(_, port)| port.overlaps(&socket.host_port())));
+        let on_host = running().filter(|(_, it)| !others.is_empty() && is_on_host(it));
+        let on_host = Vec::from_iter(on_host.map(|(at, it)| (at, OpenSockets::of(it.id.as_str()))));
+        for socket in &others {
+            let holders = on_host.iter().map(|(index, open)| (open.holds(socket), *index));
+            let holder = holders.max().filter(|(holds, _)| *holds != Holds::No);
+            held.extend(holder.map(|(_, index)| (index, socket.host_port())));
+        }
+        let mut entrances = Vec::from_iter(held.iter().map(|(at, port)| (*at, address_of(port))));
+        // One address of a container is enough for each port. IPv4 sorts first.
+        entrances.sort_by_key(|(index, address)| (*index, address.port(), address.ip()));
+        entrances.dedup_by_key(|(index, address)| (*index, address.port()));
+        Ok(Proxies { containers, entrances })
+    }
+
+    /// Lists where a site is asked, in that order.
+    ///
+    /// A host may have several proxies on several addresses, and one that does not know the site
+    /// may have a page for any name. So if there are proxies that can reach the site's containers
+    /// directly, or one that has `answered` for it before, only those are asked.
+    pub fn ways_to(
+        &self,
+        named: &StackSite,
+        answered: Option<&ServiceKey>,
+    ) -> Vec<(&Container, Origin, SocketAddr)> {
+        let mut ways = Vec::new();
+        for origin in named.site.origins() {
+            for (index, address) in self.entrances.iter().filter(|it| it.1.port() == origin.port())
+            {
+                let container = &self.containers[*index];
+                if origin.is_of_proxy() || container.project == named.project {
+                    ways.push((container, origin, *address));
+                }
+            }
+        }
+        let networks = self.servers_of(named).flat_map(|server| &server.networks);
+        let networks: BTreeSet<&str> = networks.map(|network| network.name.as_str()).collect();
+        let is_near = |proxy: &Container| {
+            answered.is_some_and(|key| proxy.belongs_to(key))
+                || proxy.networks.iter().any(|network| networks.contains(network.name.as_str()))
+        };
+        // The proxy that has answered counts even if it is stopped: no other can stand in for it.
+        let is_known = answered.is_some_and(|key| self.containers_of(key).next().is_some());
+        if is_known || ways.iter().any(|(proxy, ..)| is_near(proxy)) {
+            ways.retain(|(proxy, ..)| is_near(proxy) || answered.is_none() && is_on_host(proxy));
+        }
+        ways
+    }
+
+    /// Asks a site until it answers. Returns the reply that says most, and who gave it.
+    pub fn ask(
+        &self,
+        named: &StackSite,
+        answered: Option<&ServiceKey>,
+        timeout: Duration,
+    ) -> (Reply, Option<&Container>) {
+        let mut best = (Reply::NoProxy, None);
+        for (proxy, origin, address) in self.ways_to(named, answered) {
+            let reply = ask_site(&named.site, (origin, address), timeout);
+            if reply.answer().is_some() {
+                return (reply, Some(proxy));
+            }
+            if reply.weight() > best.0.weight() {
+                best = (reply, Some(proxy));
+            }
+        }
+        best
+    }
+
+    /// Returns true if a site must not be asked, because it has no container, or a request could
+    /// wake one that is stopped. Sablier does that, also for the database behind a running server.
+    pub fn is_at_rest(&self, named: &StackSite) -> bool {
+        let rests = |it: &Container| !matches!(it.state, State::Running | State::Restarting);
+        let is_stopped = |server: &Container| self.containers_of(&server.key()).all(rests);
+        let sleeps =
+            |it: &Container| rests(it) && StopTool::of(&it.labels) == Some(StopTool::Sablier);
+        self.servers_of(named).next().is_none()
+            || self.servers_of(named).any(is_stopped)
+            || self.containers.iter().any(|it| it.project == named.project && sleeps(it))
+    }
+
+    /// The containers that may serve a site.
+    pub fn servers_of<'a>(&'a self, named: &'a StackSite) -> impl Iterator<Item = &'a Container> {
+        named.servers.iter().flat_map(|key| self.containers_of(key))
+    }
+
+    /// The containers of a compose service, running or not.
+    pub fn containers_of<'a>(
+        &'a self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = &'a Container> + use<'a> {
+        let key = key.clone();
+        self.containers.iter().filter(move |container| container.belongs_to(&key))
+    }
+}
+
+/// Returns true if a container is in the host's network.
+pub fn is_on_host(container: &Container) -> bool {
+    container.networks.iter().any(|network| network.name == "host")
+}
+
+/// The address at which this host reaches a port of its own. A program that listens on all
+/// addresses of IPv6 mostly takes IPv4 too, but it need not.
+fn address_of(port: &Port) -> SocketAddr {
+    let address = match port.address {
+        Some(address) if !address.is_unspecified() => address,
+        Some(IpAddr::V6(_)) => Ipv6Addr::LOCALHOST.into(),
+        Some(IpAddr::V4(_)) | None => Ipv4Addr::LOCALHOST.into(),
+    };
+    SocketAddr::new(address, port.number)
+}

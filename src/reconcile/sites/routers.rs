@@ -1,0 +1,52 @@
+//! Warns if a stack defines a router of Traefik that a running container of another stack defines
+//! differently. Traefik then drops both, so a copied stack takes the site of its model down.
+
+use crate::clients::Clients;
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::State;
+use crate::problem::{Problem, ROUTER_TAKEN};
+use crate::stacks::model::network::{sites, traefik};
+use crate::stacks::stack::Stack;
+
+/// Returns a warning for each such router of the compose services that are `selected`. The engine
+/// is asked only if they have routers.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn clashes(
+    clients: &Clients<'_>,
+    stacks: &[Stack],
+    selected: impl Fn(&ServiceKey) -> bool,
+) -> Result<Vec<Problem>, Problem> {
+    let mut own = Vec::new();
+    for model in stacks.iter().map(Stack::model) {
+        for (name, declared) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
+            let key = ServiceKey::new(model.project(), name);
+            let routers = traefik::routers(&key, &sites::labels(declared));
+            own.extend(routers.into_iter().filter(|_| selected(&key)).map(|it| (key.clone(), it)));
+        }
+    }
+    if own.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut others = clients.engine()?.all_compose_containers()?;
+    others.retain(|it| it.state == State::Running);
+    others.retain(|it| stacks.iter().all(|stack| stack.project() != it.project));
+    let others =
+        Vec::from_iter(others.iter().map(|it| (it, traefik::routers(&it.key(), &it.labels))));
+    let mut warnings = Vec::new();
+    for (key, (name, router)) in own {
+        let rival = others.iter().find(|(_, all)| all.get(&name).is_some_and(|it| *it != router));
+        let Some((rival, _)) = rival else { continue };
+        let message = format!(
+            "{} defines the Traefik router {name}, and {} does so differently; Traefik drops both",
+            key.service, rival.name
+        );
+        warnings.push(Problem::setup(
+            ROUTER_TAKEN.cause(),
+            message,
+            "give one of them another name",
+        ));
+    }
+    Ok(warnings)
+}

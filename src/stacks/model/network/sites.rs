@@ -1,0 +1,113 @@
+//! Finds the sites that a compose service names for a reverse proxy: in the labels of Traefik and
+//! caddy-docker-proxy, and in the variable `VIRTUAL_HOST` of nginx-proxy. Only plain host names
+//! count, since renew could not choose a name for a wildcard.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::traefik;
+use crate::decide::plan::ServiceKey;
+use crate::decide::sites::Site;
+use crate::stacks::model::dollars::plain;
+
+/// The directives of Caddy whose first argument may be the path that leads to the container.
+const CADDY_ROUTES: [&str; 4] = ["reverse_proxy", "handle", "handle_path", "route"];
+
+/// The labels of a compose service, as its containers get them.
+pub fn labels(declared: &Value) -> BTreeMap<String, String> {
+    let all = declared["labels"].as_object().into_iter().flatten();
+    all.map(|(label, value)| (label.clone(), plain(value.as_str().unwrap_or_default()))).collect()
+}
+
+/// The sites that the compose service `key` names.
+pub fn named_by(key: &ServiceKey, declared: &Value) -> BTreeSet<Site> {
+    let labels = labels(declared);
+    let routers = traefik::routers(key, &labels);
+    let rules = routers.values().filter_map(|router| router.get("rule"));
+    let mut sites: BTreeSet<Site> = rules.flat_map(|rule| traefik::sites_in(rule)).collect();
+    sites.extend(of_caddy(&labels));
+    let variable = |name| declared["environment"][name].as_str().unwrap_or_default();
+    let path = variable("VIRTUAL_PATH");
+    // A path that begins with `~` is a regular expression.
+    let hosts = variable("VIRTUAL_HOST").split(',').filter(|_| !path.starts_with('~'));
+    sites.extend(hosts.filter_map(|host| Site::named(host, path)));
+    sites
+}
+
+/// The label `caddy`, or `caddy_1`, has the addresses of a block of the Caddyfile. The labels below
+/// it, such as `caddy.handle_path`, are the directives of that block.
+fn of_caddy(labels: &BTreeMap<String, String>) -> Vec<Site> {
+    let mut sites = Vec::new();
+    for (block, addresses) in labels.iter().filter(|(label, _)| unnumbered(label) == "caddy") {
+        let mut addresses = Vec::from_iter(addresses.split([',', ' ']));
+        let mut paths = BTreeSet::new();
+        for (label, value) in labels {
+            let Some(directive) = label.strip_prefix(&format!("{block}.")) else { continue };
+            let words = Vec::from_iter(value.split_whitespace());
+            match (directive.starts_with('@'), &words[..]) {
+                // Below a wildcard, a named matcher has the real names.
+                (true, ["host", names @ ..]) => addresses.extend(names),
+                (true, names) if directive.ends_with(".host") => addresses.extend(names),
+                (false, [first, ..]) if CADDY_ROUTES.contains(&unnumbered(directive)) => {
+                    paths.insert(if first.starts_with('/') {
+                        first.trim_end_matches('*')
+                    } else {
+                        ""
+                    });
+                }
+                _ => {}
+            }
+        }
+        paths.extend(paths.is_empty().then_some(""));
+        for address in addresses {
+            let address = address.split_once("://").map_or(address, |(_, rest)| rest);
+            let (place, own_path) = address.split_at(address.find('/').unwrap_or(address.len()));
+            let host = place.trim_end_matches(":443").trim_end_matches(":80");
+            let whole = |path| format!("{}{path}", own_path.trim_end_matches('*'));
+            sites.extend(paths.iter().filter_map(|path| Site::named(host, &whole(path))));
+        }
+    }
+    sites
+}
+
+/// Drops the numbers that order or repeat a directive, as in `0_handle` and `caddy_1`.
+fn unnumbered(word: &str) -> &str {
+    word.trim_matches(|letter: char| letter.is_ascii_digit() || letter == '_')
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_sites_of_each_proxy_are_found() {
+        let (rule, up) = ("traefik.http.routers.a.rule", "{{upstreams 80}}");
+        let labels = |all: Value| json!({ "labels": all });
+        for (declared, expected) in [
+            (labels(json!({ rule: "Host(`a`) && PathPrefix(`/$$x`)" })), "a/$x"),
+            (labels(json!({ rule: "Host(`a`)", "traefik.enable": "false" })), ""),
+            (labels(json!({ "traefik.tcp.routers.a.rule": "HostSNI(`a`)" })), ""),
+            (labels(json!({ "caddy": "a, http://b c:443", "caddy.reverse_proxy": up })), "a b c"),
+            (
+                labels(json!({ "caddy_0": "a", "caddy_0.0_handle_path": "/x/*", "caddy_1": "b" })),
+                "a/x/ b",
+            ),
+            (labels(json!({ "caddy": "a", "caddy.reverse_proxy": "/x* {{upstreams}}" })), "a/x"),
+            (
+                labels(json!({ "caddy": "*.a", "caddy.@b": "host b.a", "caddy.@c.host": "c.a" })),
+                "b.a c.a",
+            ),
+            (labels(json!({ "caddy": ":80 (snippet) a:8443 {$$NAME}", "caddy.email": "a" })), ""),
+            (json!({ "environment": { "VIRTUAL_HOST": "a, b,*.c,~^d" } }), "a b"),
+            (json!({ "environment": { "VIRTUAL_HOST": "a", "VIRTUAL_PATH": "/x/" } }), "a/x/"),
+            (json!({ "environment": { "VIRTUAL_HOST": null } }), ""),
+        ] {
+            let sites = named_by(&ServiceKey::new("shop", "web"), &declared);
+            let found = Vec::from_iter(sites.iter().map(Site::to_string)).join(" ");
+            assert_eq!(found, expected, "{declared}");
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Reads the routers that a compose service defines in labels for Traefik, and the sites in their
+//! rules.
+//!
+//! A rule is a boolean expression, such as ``Host(`a.org`) && (Path(`/up`) || PathPrefix(`/api`))``.
+//! It is multiplied out into alternatives, here `a.org/up` and `a.org/api`. An alternative is a
+//! site if it has a host, and asks for nothing that a plain GET lacks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::plan::ServiceKey;
+use crate::decide::sites::Site;
+
+/// The most alternatives of a rule, and the deepest nesting. Real rules stay far below both.
+const ALTERNATIVES_MAX: usize = 64;
+const DEPTH_MAX: usize = 16;
+
+/// The options of a router, such as `rule` and `service`, by their names in lower case.
+pub type Router = BTreeMap<String, String>;
+
+/// Finds the HTTP routers, by name, in the labels of the compose service `key`. There are none if
+/// it is disabled for Traefik.
+pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<String, Router> {
+    let (mut routers, mut services) = (BTreeMap::<String, Router>::new(), BTreeSet::new());
+    for (label, value) in labels {
+        // Traefik ignores the case of its own words, but not that of a name.
+        let lower = label.to_ascii_lowercase();
+        let name = label.split('.').nth(3).unwrap_or_default();
+        let value = value.trim();
+        match lower.splitn(5, '.').collect::<Vec<_>>()[..] {
+            ["traefik", "enable"] if is_false(value) => return BTreeMap::new(),
+            ["traefik", "http", "routers", _, option] => {
+                let router = routers.entry(name.to_owned()).or_default();
+                router.insert(option.to_owned(), value.to_owned());
+            }
+            ["traefik", "http", "services", _, _] => drop(services.insert(name.to_owned())),
+            _ => {}
+        }
+    }
+    // A router without a `service` leads to the one of its container. Unless a label defines that
+    // one, Traefik names it after the compose service.
+    let own = services.pop_first().unwrap_or_else(|| format!("{}-{}", key.service, key.project));
+    for router in routers.values_mut() {
+        router.entry("service".to_owned()).or_insert_with(|| own.clone());
+    }
+    routers
+}
+
+/// The spellings of Go's `strconv.ParseBool`.
+fn is_false(value: &str) -> bool {
+    ["false", "f", "0"].iter().any(|it| value.eq_ignore_ascii_case(it))
+}
+
+/// The sites in a rule. A rule that cannot be read has none.
+pub fn sites_in(rule: &str) -> Vec<Site> {
+    let mut parser = Parser { rest: rule, depth: 0 };
+    let alternatives = parser.any_of().filter(|_| parser.rest.trim().is_empty());
+    let site = |it: Alternative<'_>| Site::named(it.host?, it.path);
+    alternatives.into_iter().flatten().filter_map(site).collect()
+}
+
+/// One way to satisfy a rule.
+#[derive(Clone, Copy, Default)]
+struct Alternative<'r> {
+    host: Option<&'r str>,
+    path: &'r str,
+}
+
+/// A recursive descent over a rule. Each method returns `None` at a syntax error.
+struct Parser<'r> {
+    rest: &'r str,
+    depth: usize,
+}
+
+impl<'r> Parser<'r> {
+    /// Reads terms that are joined by `||`.
+    fn any_of(&mut self) -> Option<Vec<Alternative<'r>>> {
+        let mut all = self.all_of()?;
+        while self.skip("||") {
+            all.extend(self.all_of()?);
+        }
+        Some(all)
+    }
+
+    /// Reads terms that are joined by `&&`.
+    fn all_of(&mut self) -> Option<Vec<Alternative<'r>>> {
+        let mut all = self.term()?;
+        while self.skip("&&") {
+            let next = self.term()?;
+            let both = |one: &Alternative<'r>, other: &Alternative<'r>| Alternative {
+                host: one.host.or(other.host),
+                path: if other.path.len() > one.path.len() { other.path } else { one.path },
+            };
+            let pairs = all.iter().flat_map(|one| next.iter().map(move |other| both(one, other)));
+            all = pairs.take(ALTERNATIVES_MAX).collect();
+        }
+        Some(all)
+    }
+
+    /// Reads a matcher, a negation, or an expression in brackets.
+    fn term(&mut self) -> Option<Vec<Alternative<'r>>> {
+        self.depth = Some(self.depth + 1).filter(|depth| *depth <= DEPTH_MAX)?;
+        let found = if self.skip("!") {
+            // What a rule excludes, such as `/admin`, is taken not to be the site itself.
+            self.term().map(|_| vec![Alternative::default()])
+        } else if self.skip("(") {
+            self.any_of().filter(|_| self.skip(")"))
+        } else {
+            self.matcher()
+        };
+        self.depth -= 1;
+        found
+    }
+
+    /// Reads a call such as ``Host(`a.org`)``. Traefik 2 takes several arguments as alternatives.
+    fn matcher(&mut self) -> Option<Vec<Alternative<'r>>> {
+        let (name, rest) = self.rest.split_once('(')?;
+        self.rest = rest;
+        let mut found = Vec::new();
+        loop {
+            let argument = self.quoted()?;
+            match name.trim().to_ascii_lowercase().as_str() {
+                "host" | "hostheader" => found.push(Alternative { host: Some(argument), path: "" }),
+                // In Traefik 2, braces begin a pattern.
+                "path" | "pathprefix" if !argument.contains('{') => {
+                    found.push(Alternative { host: None, path: argument });
+                }
+                _ => {}
+            }
+            if !self.skip(",") {
+                return self.skip(")").then_some(found);
+            }
+        }
+    }
+
+    fn quoted(&mut self) -> Option<&'r str> {
+        let quote = ["`", "\""].into_iter().find(|quote| self.skip(quote))?;
+        let (text, rest) = self.rest.split_once(quote)?;
+        self.rest = rest;
+        Some(text)
+    }
+
+    /// Skips a `token`, and returns true, if that comes next.
+    fn skip(&mut self, token: &str) -> bool {
+        let after = self.rest.trim_start().strip_prefix(token);
+        self.rest = after.unwrap_or(self.rest);
+        after.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_has_the_sites_that_a_plain_request_reaches() {
+        let deep = format!("{}Host(`a`){}", "(".repeat(9999), ")".repeat(9999));
+        for (rule, sites) in [
+            ("Host(`A.org`)", "a.org"),
+            ("Host(`a`, `b`)", "a b"),
+            (" host( \"a\" )\n|| Host(`b`) && PathPrefix(`/x`) ", "a b/x"),
+            ("(Host(`a`) || Host(`b`)) && (Path(`/x`) || PathPrefix(`/y`))", "a/x a/y b/x b/y"),
+            ("PathPrefix(`/x`) && Host(`a`) && !PathPrefix(`/x/admin`)", "a/x"),
+            ("Host(`a`) && !(ClientIP(`10.0.0.0/8`) || Host(`b`))", "a"),
+            ("Host(`a`) && Header(`X`, `y`) || Host(`b`)", "b"),
+            ("HostRegexp(`^(a|b)\\.org$`) || Host(`*.c`) || Host(`d`)", "d"),
+            ("Host(`a`) && Path(`/{id:[0-9]+}`)", ""),
+            ("PathPrefix(`/x`)", ""),
+            ("Host(`app.`) || Host(`.org`) || Host(``)", "app"),
+            ("Host('a')", ""),
+            ("Host(`a`", ""),
+            ("Host(`a`) Host(`b`)", ""),
+            (&deep, ""),
+        ] {
+            let found = Vec::from_iter(sites_in(rule).iter().map(Site::to_string)).join(" ");
+            assert_eq!(found, sites, "{rule:.80}");
+        }
+    }
+
+    #[test]
+    fn a_router_leads_to_the_service_of_its_container() {
+        let of = |project, labels: &[(&str, &str)]| {
+            let labels = labels.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+            routers(&ServiceKey::new(project, "web"), &labels.collect())
+        };
+        let rule = ("Traefik.HTTP.routers.Shop.Rule", "Host(`a`)");
+        let port = ("traefik.http.services.shop.loadbalancer.server.port", "80");
+        assert_eq!(of("one", &[rule])["Shop"]["rule"], "Host(`a`)");
+        assert_ne!(of("one", &[rule]), of("two", &[rule]));
+        assert_eq!(of("one", &[rule, port]), of("two", &[rule, port]));
+        assert!(of("one", &[rule, ("traefik.enable", "False")]).is_empty());
+    }
+}

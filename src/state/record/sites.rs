@@ -1,0 +1,59 @@
+//! The sites that answered right before a change. They are stored with its attempts, because the run
+//! that judges the change, or rolls it back, may be another one.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use chrono::{DateTime, Utc};
+use serde::{Deserialize, Serialize};
+
+use crate::decide::plan::ServiceKey;
+
+/// What a run has found before a change that is not over.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct SitesBefore {
+    /// The time at which they were asked.
+    pub at: DateTime<Utc>,
+    pub answered: Vec<AnsweredSite>,
+    /// The addresses that the containers of the service had, which a proxy may keep.
+    pub addresses: Vec<ContainerAddress>,
+}
+
+/// A site that has to answer again.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct AnsweredSite {
+    /// The service that names it. That is another one if this service has the proxy.
+    pub service: String,
+    /// As messages show it.
+    pub site: String,
+    pub status: u16,
+    /// The compose service that has taken the request.
+    pub proxy: ServiceKey,
+    /// The id of its container.
+    pub proxy_container: String,
+    /// The ids of the containers that worked in the stack of the site.
+    pub containers: BTreeSet<String>,
+}
+
+/// One address of a container.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ContainerAddress {
+    pub key: ServiceKey,
+    pub network: String,
+    pub address: IpAddr,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use crate::state::record::pending::Pending;
+
+    #[test]
+    fn the_first_format_opens_whole() {
+        let golden = include_str!("../../../tests/golden/pending-v1-sites.json");
+        let pending: Pending = serde_json::from_str(golden).unwrap();
+        assert_eq!(json!(pending), serde_json::from_str::<Value>(golden).unwrap());
+    }
+}

@@ -1,0 +1,257 @@
+//! A host with a real reverse proxy on the ports 80 and 443 of a loopback address of its own, and
+//! apps in stacks of their own. A stack, its service and its compose service have one name.
+
+use std::net::Ipv4Addr;
+use std::ops::Deref;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::support::{LABEL, Output, Program, Sandbox, free_address, needs, run, text, wait_for};
+
+const EDGE: &str = "SANDBOX-edge";
+
+pub struct Host<S = Box<Sandbox>> {
+    pub sandbox: S,
+    pub address: Ipv4Addr,
+}
+
+/// An app that answers every path with `status`.
+pub fn plain_app(status: u16) -> Value {
+    json!({
+        "image": "IMAGES/web:1", "entrypoint": ["web"], "restart": "unless-stopped",
+        "stop_grace_period": "1s", "networks": ["edge"], "dns": ["127.0.0.1"],
+        "environment": { "RELEASE": "1", "STATUS": status.to_string(), "START": "0" },
+    })
+}
+
+/// The same with labels that have Traefik route `NAME.test` to it.
+pub fn app(name: &str, status: u16) -> Value {
+    let mut app = plain_app(status);
+    app["labels"] = json!({
+        "traefik.enable": "true",
+        router(name, "rule"): format!("Host(`{name}.test`)"),
+        port_label(name): "8080",
+    });
+    app
+}
+
+/// The label for an option of an app's router. Its name is unique, since tests share an engine.
+pub fn router(name: &str, option: &str) -> String {
+    format!("traefik.http.routers.SANDBOX-{name}.{option}")
+}
+
+pub fn port_label(name: &str) -> String {
+    format!("traefik.http.services.{name}.loadbalancer.server.port")
+}
+
+/// A copy of a compose service with another value at a JSON pointer.
+pub fn with(service: &Value, pointer: &str, value: impl Into<Value>) -> Value {
+    let mut copy = service.clone();
+    *pointer.split('/').skip(1).fold(&mut copy, |at, key| &mut at[key]) = value.into();
+    copy
+}
+
+/// The `x-renew` of a version that is not waited for long. Its rollback has the usual time.
+pub fn impatient() -> Value {
+    json!({ "verify": { "timeout": "4s" } })
+}
+
+impl Host {
+    /// A host with these services and `verify.sites`, on which nothing runs yet.
+    pub fn open(names: &[&str]) -> Option<Host> {
+        needs::programs(&["nginx", "curl"]).then_some(())?;
+        Some(Host::within(Box::new(Sandbox::open()?), names))
+    }
+
+    pub fn services(names: &[&str]) -> Value {
+        let service =
+            |name| json!({ "name": name, "compose_files": [format!("{name}/compose.yaml")] });
+        names.iter().map(service).collect()
+    }
+
+    fn defaults() -> Value {
+        json!({
+            "verify": { "timeout": "2m", "soak": "0s", "sites": true },
+            "health": { "timeout": "15s" },
+            "remove_orphans": true,
+        })
+    }
+
+    /// A host on which Traefik, as the service `proxy`, routes to these apps.
+    pub fn with_traefik(apps: &[&str]) -> Option<Host> {
+        needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+        let host = Host::open(&[&["proxy"], apps].concat())?;
+        host.write("proxy", &host.traefik(&[]), &Value::Null);
+        apps.iter().for_each(|name| host.write(name, &app(name, 200), &Value::Null));
+        host.push();
+        host.sync(0);
+        apps.iter().for_each(|name| host.serves(name, 200));
+        Some(host)
+    }
+}
+
+impl<S: Deref<Target = Sandbox>> Host<S> {
+    pub fn within(sandbox: S, names: &[&str]) -> Host<S> {
+        sandbox.publish_program(Program::Web, &["web:1"]);
+        sandbox.docker(["network", "create", &sandbox.fill(EDGE)]);
+        sandbox.config(Host::services(names));
+        sandbox.amend_config(|config| config["defaults"] = Host::defaults());
+        Host { sandbox, address: *free_address().ip() }
+    }
+
+    /// Traefik with TLS and a redirect from port 80. Each of `more` takes the place of the option
+    /// with its name.
+    pub fn traefik(&self, more: &[&str]) -> Value {
+        // It must not call home, nor route to the containers of other tests.
+        let own = format!("--providers.docker.constraints=Label(`{LABEL}`,`SANDBOX`)");
+        let mut options = vec![
+            "--global.checknewversion=false",
+            "--accesslog=true",
+            "--entrypoints.http.address=:80",
+            "--entrypoints.http.http.redirections.entrypoint.to=https",
+            "--entrypoints.https.address=:443",
+            "--entrypoints.https.http.tls=true",
+            "--providers.docker.exposedbydefault=false",
+            &own,
+        ];
+        options
+            .retain(|usual| more.iter().all(|it| it.split('=').next() != usual.split('=').next()));
+        options.extend(more.iter().filter(|it| it.contains('=')));
+        // The program is too large for an image of each test. That of the app has its loader.
+        let program = Program::traefik().expect("Traefik");
+        let mut proxy = self.proxy("IMAGES/web:1", &[&["/traefik"], &options[..]].concat());
+        proxy["volumes"] = json!([
+            format!("{}:/traefik:ro", program.display()),
+            format!("{}:/var/run/docker.sock:ro", self.sandbox.engine_socket()),
+        ]);
+        proxy
+    }
+
+    /// A compose service that publishes the ports of the proxy.
+    pub fn proxy(&self, image: &str, command: &[&str]) -> Value {
+        json!({
+            "image": image, "entrypoint": command, "restart": "unless-stopped",
+            "stop_grace_period": "1s", "networks": ["edge"], "dns": ["127.0.0.1"],
+            "ports": ([80, 443].map(|port| format!("{}:{port}:{port}", self.address))),
+        })
+    }
+
+    /// Writes the stack `name` with one compose service, for the next `push`.
+    pub fn write(&self, name: &str, service: &Value, settings: &Value) {
+        self.write_stack(name, json!({ name: service }), settings);
+    }
+
+    pub fn write_stack(&self, name: &str, services: Value, settings: &Value) {
+        let mut stack = json!({
+            "name": format!("SANDBOX-{name}"),
+            "services": services,
+            "networks": { "edge": { "external": true, "name": EDGE } },
+        });
+        if !settings.is_null() {
+            stack["x-renew"] = settings.clone();
+        }
+        self.write_file(&format!("{name}/compose.yaml"), &format!("{stack:#}"));
+    }
+
+    pub fn write_file(&self, path: &str, content: &str) {
+        let path = self.sandbox.root().join("author").join(path);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("the folder");
+        std::fs::write(path, self.sandbox.fill(content)).expect("a file");
+    }
+
+    pub fn push(&self) {
+        self.sandbox.commit(&[], "A change");
+    }
+
+    #[track_caller]
+    pub fn sync(&self, code: i32) -> Output {
+        self.sandbox.renew(["sync", "--json"]).expect(code)
+    }
+
+    /// Deploys a version of a stack that has to be kept. Returns its notes.
+    #[track_caller]
+    pub fn keeps(&self, name: &str, service: &Value, settings: &Value) -> String {
+        self.write(name, service, settings);
+        self.push();
+        let output = self.sandbox.renew(["sync", "--json", name]).expect(0);
+        let notes = report(&output, name, "changed")["notes"].as_array().cloned();
+        json!(notes.unwrap_or_default()).to_string()
+    }
+
+    /// Deploys a version of a stack that a site has to undo. Returns the message.
+    #[track_caller]
+    pub fn undoes(&self, name: &str, service: &Value, settings: &Value) -> String {
+        self.write(name, service, settings);
+        self.push();
+        self.is_undone(name)
+    }
+
+    #[track_caller]
+    pub fn is_undone(&self, name: &str) -> String {
+        let output = self.sandbox.renew(["sync", "--json", name]).expect(2);
+        let report = report(&output, name, "rolled_back");
+        assert_eq!(report["error"]["reason"], "local_url", "{output}");
+        text(&report, "/error/message").to_owned()
+    }
+
+    /// The status that curl gets for a URL at this host; 0 if there is none.
+    pub fn status_of(&self, url: &str) -> u16 {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sk",
+            "--noproxy",
+            "*",
+            "-m",
+            "10",
+            "-o",
+            "/dev/null",
+            "-w",
+            "%{http_code}",
+            url,
+        ]);
+        curl.args(["--connect-to", &format!("::{}:", self.address)]);
+        run(curl).stdout.parse().expect("a status")
+    }
+
+    /// Waits until `https://NAME.test` has this status.
+    pub fn serves(&self, name: &str, status: u16) {
+        let url = format!("https://{name}.test/");
+        wait_for(&format!("{status} from {url}"), 120, || {
+            (self.status_of(&url) == status).then_some(())
+        });
+    }
+
+    /// The messages of all events so far, from which the notices are made.
+    pub fn messages(&self) -> Vec<String> {
+        let log =
+            std::fs::read_to_string(self.sandbox.state().join("events.jsonl")).expect("events");
+        let line = |line| text(&serde_json::from_str(line).expect("an event"), "/msg").to_owned();
+        log.lines().map(line).collect()
+    }
+
+    #[track_caller]
+    pub fn has_told(&self, words: &str) {
+        let messages = self.messages();
+        assert!(messages.iter().any(|it| it.contains(words)), "no {words:?} in {messages:#?}");
+    }
+
+    /// The number of requests that Traefik has logged for the router of an app.
+    pub fn n_requests(&self, name: &str) -> usize {
+        let log = self.sandbox.docker(["logs", &self.id("proxy")]);
+        log.matches(&format!("-{name}@docker\"")).count()
+    }
+
+    pub fn id(&self, name: &str) -> String {
+        text(&self.sandbox.container(name), "/Id").to_owned()
+    }
+}
+
+/// The report of a service, after checking its result.
+#[track_caller]
+pub fn report(output: &Output, name: &str, result: &str) -> Value {
+    let services = output.json()["services"].as_array().cloned().expect("services");
+    let report = services.into_iter().find(|it| it["name"] == name).expect("the service");
+    assert_eq!(report["result"], result, "{name}\n{output}");
+    report
+}
