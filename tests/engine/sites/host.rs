@@ -119,7 +119,12 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
             .retain(|usual| more.iter().all(|it| it.split('=').next() != usual.split('=').next()));
         options.extend(more.iter().filter(|it| it.contains('=')));
         // The program is too large for an image of each test. That of the app has its loader.
-        let program = Program::traefik().expect("Traefik");
+        // It has to lie in the sandbox, since an engine of the matrix sees nothing else.
+        let program = self.sandbox.root().join("traefik");
+        let fetched = Program::traefik().expect("Traefik");
+        if !program.exists() && std::fs::hard_link(&fetched, &program).is_err() {
+            std::fs::copy(&fetched, &program).expect("a copy");
+        }
         let mut proxy = self.proxy("IMAGES/web:1", &[&["/traefik"], &options[..]].concat());
         proxy["volumes"] = json!([
             format!("{}:/traefik:ro", program.display()),
