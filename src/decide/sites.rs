@@ -67,6 +67,9 @@ impl Site {
             return Err("has a login, and renew sends none to a site");
         }
         let (host, port) = place.split_once(':').map_or((place, None), |(h, p)| (h, Some(p)));
+        if tail.starts_with("//") && scheme.is_empty() {
+            return Err("lacks the colon of its scheme");
+        }
         let site = Site::named(host, tail).ok_or("has no plain host name")?;
         let number = |port: &str| port.parse().ok().filter(|it| *it != 0).ok_or("has a wrong port");
         let origin = match (scheme.to_ascii_lowercase().as_str(), port.map(number).transpose()?) {
@@ -211,6 +214,7 @@ mod tests {
             ("https://*.a.org", "host name"),
             ("https://bücher.de", "host name"),
             ("https://u:p@a.org", "login"),
+            ("https//a.org", "colon"),
             ("ftp://a.org", "http or https"),
             ("https://a.org:0", "port"),
             ("https:/a.org", "port"),

@@ -29,8 +29,12 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
         };
         findings.push(match asked {
             None => Finding::ok(CHECK, format!("{site} is not asked while its stack does not run")),
-            Some((reply, Some(proxy))) if reply.answer().is_some() => {
-                Finding::ok(CHECK, format!("{site} answers through {} ({reply})", proxy.name))
+            Some((reply, Some(way))) if reply.answer().is_some() => {
+                let (proxy, port) = (&way.proxy.name, way.origin.port());
+                Finding::ok(
+                    CHECK,
+                    format!("{site} answers through {proxy} on port {port} ({reply})"),
+                )
             }
             Some((Reply::NoProxy, _)) => {
                 let ports = Vec::from_iter(site.origins().iter().map(|it| it.port().to_string()));

@@ -163,7 +163,6 @@ fn add_course(
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     report.notes.extend(sites::foresee(scope, plan, record)?);
-    sites::warn_of_routers(scope, plan, &plan.actions, report);
     if scope.cx.config.services.len() > 1 {
         report.notes[first..]
             .iter_mut()
@@ -179,6 +178,7 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     let (worktree, stacks) = (&scope.cx.worktree, &plan.target.stacks);
     let remarks = summary::remarks(scope, plan);
     summary::warn_of_stacks(scope, plan, report);
+    sites::warn_of_routers(scope, plan, &plan.actions, report);
     if !scope.cx.config.acknowledges(Some(scope.service), &Cause::ExposesRepository) {
         for warning in remarks.exposures {
             let message = format!("exposes_repository: {warning}");

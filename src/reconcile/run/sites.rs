@@ -23,8 +23,11 @@ use crate::docker::engine::Container;
 use crate::problem::{Problem, ROUTER_TAKEN};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, is_on_host};
+use crate::reconcile::sites::proxies::{Proxies, Way, is_on_host};
 use crate::reconcile::sites::routers;
+use crate::stacks::model::network::sites::labels;
+use crate::stacks::model::network::traefik;
+use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
 use crate::sys::threads::overlap::side_by_side;
@@ -60,13 +63,14 @@ pub fn ask_before(
     let Some((proxies, sites)) = held_to(scope, plan, record, &changed)? else { return Ok(()) };
     let (at, timeout) = (scope.now(), scope.service.health.timeout);
     let answered = side_by_side(&sites, |(service, named)| {
-        let (reply, proxy) = proxies.ask(named, None, timeout);
-        let (status, proxy) = reply.answer().zip(proxy)?;
+        let (reply, way) = proxies.ask(named, None, timeout);
+        let (status, Way { proxy, origin, .. }) = reply.answer().zip(way)?;
         let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
         Some(AnsweredSite {
             service: service.clone(),
             site: named.site.to_string(),
             status,
+            port: origin.port(),
             proxy: proxy.key(),
             proxy_container: proxy.id.0.clone(),
             containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),
@@ -117,11 +121,23 @@ pub fn warn_of_routers(
 }
 
 /// The sites of the version that is to run. There are none without the setting.
-pub fn of_target(scope: RunScope<'_>, plan: &Plan) -> Vec<StackSite> {
+///
+/// A label with a typo names no site, but its author has not meant to remove one. So that compose
+/// service keeps the sites that it has in the release of the `record`.
+pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<StackSite> {
     if !scope.service.host_settings.verifies_sites() {
         return Vec::new();
     }
-    named::of_stacks(&plan.target.effective_stacks().list, &plan.observation.record.settings.latest)
+    let stacks = &plan.target.effective_stacks().list;
+    let has_typo = |key: &ServiceKey| {
+        declared(stacks, key).is_some_and(|(_, it)| traefik::has_typo(key, &labels(it)))
+    };
+    let named = named::of_stacks(stacks, &record.settings.latest);
+    let mut garbled = named::of_release(record);
+    garbled.retain(|old| {
+        old.servers.iter().any(has_typo) && named.iter().all(|it| it.site != old.site)
+    });
+    [named, garbled].concat()
 }
 
 /// The sites of the release that the target still names. Any other site of the target is new, and
@@ -183,7 +199,7 @@ fn held_to(
         return Ok(None);
     }
     let is_changed = |named: &StackSite| changed.iter().any(|key| key.project == named.project);
-    let own = kept(&of_target(scope, plan), record);
+    let own = kept(&of_target(scope, plan, record), record);
     let mut sites = Vec::from_iter(own.into_iter().map(|it| (scope.name().to_owned(), it)));
     let changed_proxies = changed_proxies(plan, changed);
     if changed_proxies.is_empty() {
@@ -198,7 +214,7 @@ fn held_to(
     sites.retain(|(service, named)| {
         let ways = proxies.ways_to(named, None);
         let is_concerned = service == scope.name() && is_changed(named)
-            || ways.iter().any(|(proxy, ..)| changed_proxies.contains(&proxy.key()));
+            || ways.iter().any(|way| changed_proxies.contains(&way.proxy.key()));
         is_concerned && !ways.is_empty() && !proxies.is_at_rest(named)
     });
     Ok(Some((proxies, sites)))

@@ -27,6 +27,14 @@ pub struct Proxies {
     entrances: Vec<(usize, SocketAddr)>,
 }
 
+/// One place at which a site can be asked.
+#[derive(Clone, Copy)]
+pub struct Way<'a> {
+    pub proxy: &'a Container,
+    pub origin: Origin,
+    address: SocketAddr,
+}
+
 impl Proxies {
     /// Finds the containers that have the ports of these `sites`.
     ///
@@ -67,18 +75,14 @@ impl Proxies {
     /// A host may have several proxies on several addresses, and one that does not know the site
     /// may have a page for any name. So if there are proxies that can reach the site's containers
     /// directly, or one that has `answered` for it before, only those are asked.
-    pub fn ways_to(
-        &self,
-        named: &StackSite,
-        answered: Option<&ServiceKey>,
-    ) -> Vec<(&Container, Origin, SocketAddr)> {
+    pub fn ways_to(&self, named: &StackSite, answered: Option<&ServiceKey>) -> Vec<Way<'_>> {
         let mut ways = Vec::new();
         for origin in named.site.origins() {
             for (index, address) in self.entrances.iter().filter(|it| it.1.port() == origin.port())
             {
                 let container = &self.containers[*index];
                 if origin.is_of_proxy() || container.project == named.project {
-                    ways.push((container, origin, *address));
+                    ways.push(Way { proxy: container, origin, address: *address });
                 }
             }
         }
@@ -90,27 +94,27 @@ impl Proxies {
         };
         // The proxy that has answered counts even if it is stopped: no other can stand in for it.
         let is_known = answered.is_some_and(|key| self.containers_of(key).next().is_some());
-        if is_known || ways.iter().any(|(proxy, ..)| is_near(proxy)) {
-            ways.retain(|(proxy, ..)| is_near(proxy) || answered.is_none() && is_on_host(proxy));
+        if is_known || ways.iter().any(|way| is_near(way.proxy)) {
+            ways.retain(|way| is_near(way.proxy) || answered.is_none() && is_on_host(way.proxy));
         }
         ways
     }
 
-    /// Asks a site until it answers. Returns the reply that says most, and who gave it.
+    /// Asks a site until it answers. Returns the reply that says most, and where it came from.
     pub fn ask(
         &self,
         named: &StackSite,
         answered: Option<&ServiceKey>,
         timeout: Duration,
-    ) -> (Reply, Option<&Container>) {
+    ) -> (Reply, Option<Way<'_>>) {
         let mut best = (Reply::NoProxy, None);
-        for (proxy, origin, address) in self.ways_to(named, answered) {
-            let reply = ask_site(&named.site, (origin, address), timeout);
+        for way in self.ways_to(named, answered) {
+            let reply = ask_site(&named.site, (way.origin, way.address), timeout);
             if reply.answer().is_some() {
-                return (reply, Some(proxy));
+                return (reply, Some(way));
             }
             if reply.weight() > best.0.weight() {
-                best = (reply, Some(proxy));
+                best = (reply, Some(way));
             }
         }
         best

@@ -28,6 +28,7 @@ pub(crate) struct AnsweredSite {
     /// As messages show it.
     pub site: String,
     pub status: u16,
+    pub port: u16,
     /// The compose service that has taken the request.
     pub proxy: ServiceKey,
     /// The id of its container.

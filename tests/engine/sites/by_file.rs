@@ -43,7 +43,10 @@ fn a_caddyfile_with_a_wrong_upstream_is_undone() {
     write_caddy(&host, &[("shop", "shop:81"), ("blog", "blog:8080")], "10s");
     host.push();
     let message = host.is_undone("proxy");
-    assert!(message.contains("https://shop.test/health") && message.contains("502"), "{message}");
+    assert!(
+        message.contains("https://shop.test/health, which shop lists") && message.contains("502"),
+        "{message}"
+    );
     assert_eq!(host.status_of("https://shop.test/"), 200);
     let deaf = with(&plain_app(200), "/environment/START", "100000");
     host.undoes("blog", &deaf, &listed("blog", "4s"));

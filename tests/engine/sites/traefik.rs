@@ -80,7 +80,8 @@ fn a_copied_router_gets_a_warning() {
     host.write("copy", &copy, &Value::Null);
     host.push();
     let warning = &*host.sandbox.fill("copy defines the Traefik router SANDBOX-shop");
-    host.sandbox.renew(["plan"]).shows(&[warning]);
+    let plan = host.sandbox.renew(["plan"]).stdout;
+    assert_eq!(plan.matches(warning).count(), 1, "{plan}");
     assert!(report(&host.sync(0), "copy", "changed")["notes"].to_string().contains(warning));
     host.has_told(warning);
     host.serves("shop", 404);

@@ -54,10 +54,20 @@ fn a_site_may_move_from_port_80_to_443() {
     let on = |entrypoint| {
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "entrypoints")), entrypoint)
     };
-    assert_eq!(host.keeps("shop", &on("http"), &Value::Null), "[]");
+    host.keeps("shop", &on("http"), &Value::Null);
+    host.has_told("shop.test no longer answers by https");
     host.serves("shop", 404);
     host.undoes("shop", &on("nowhere"), &impatient());
     assert_eq!(host.keeps("shop", &on("https"), &Value::Null), "[]");
+    assert_eq!(host.status_of("https://shop.test/"), 200);
+}
+
+#[test]
+fn a_typo_in_a_rule_does_not_pass_for_a_removed_site() {
+    let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    let typo =
+        with(&app("shop", 200), &format!("/labels/{}", router("shop", "rule")), "Host(`shop.test)");
+    host.undoes("shop", &typo, &impatient());
     assert_eq!(host.status_of("https://shop.test/"), 200);
 }
 

@@ -28,7 +28,9 @@ fn check(scope: RunScope<'_>, plan: &Plan, step: Step) -> Result<(), Problem> {
     if service.health.local_url.is_some() {
         require_namespace(Namespace::Network, "health.local_url would not reach this host")?;
     }
-    if container::lacks(Namespace::Network) && !sites::of_target(scope, plan).is_empty() {
+    if container::lacks(Namespace::Network)
+        && !sites::of_target(scope, plan, &plan.observation.record).is_empty()
+    {
         require_namespace(Namespace::Network, "verify.sites would not reach this host's proxy")?;
     }
     match step {

@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::{ServiceKey, Step};
-use crate::decide::sites::Reply;
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Reply};
 use crate::problem::{Problem, SITE_SILENT};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites;
-use crate::reconcile::sites::named::StackSite;
+use crate::reconcile::sites::named::{Source, StackSite};
 use crate::reconcile::sites::proxies::Proxies;
 use crate::stacks::stack::declared;
 use crate::state::Record;
@@ -83,8 +83,13 @@ impl Watched {
 
     /// The warning for a site that does not answer, and fails nothing.
     fn warning(&self, more: &str) -> Problem {
-        let message = format!("{} does not answer ({}){more}", self.named.site, self.reply);
-        Problem::setup(SITE_SILENT.cause(), message, "`renew doctor` asks it again")
+        site_silent(format!("{} does not answer ({}){more}", self.named.site, self.reply))
+    }
+
+    /// The warning for a site that answered by https before, and answers on this `port` now.
+    fn lost_https(&self, port: Option<u16>) -> Option<Problem> {
+        let before = self.before().filter(|it| it.port == HTTPS_PORT && port == Some(HTTP_PORT))?;
+        Some(site_silent(format!("{} no longer answers by https, only by plain http", before.site)))
     }
 }
 
@@ -108,7 +113,7 @@ impl SiteCheck {
         let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
         let is_told = !scope.is_rollback()
             && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
-        let target = sites::of_target(scope, plan);
+        let target = sites::of_target(scope, plan, record);
         let kept = sites::kept(&target, record);
         let now = scope.cx.clients.clock.monotonic();
         let (soak, mut duties) = (scope.service.verify.soak, Vec::new());
@@ -193,12 +198,15 @@ impl SiteCheck {
             Duty::Proxied(before) => !excuses.has_changed(&before.service),
             Duty::Own(_) | Duty::Told(_) => true,
         });
-        let ask = |it: &Watched| proxies.ask(&it.named, it.before().map(|it| &it.proxy), timeout).0;
+        let ask = |it: &Watched| proxies.ask(&it.named, it.before().map(|it| &it.proxy), timeout);
         let replies = side_by_side(open, ask);
-        for (watched, reply) in std::mem::take(open).into_iter().zip(replies) {
+        for (watched, (reply, way)) in std::mem::take(open).into_iter().zip(replies) {
             let watched = Watched { reply, ..watched };
+            let port = way.map(|way| way.origin.port());
             match &watched.duty {
-                _ if reply.answer().is_some() => {}
+                _ if reply.answer().is_some() => {
+                    applied.site_warnings.extend(watched.lost_https(port))
+                }
                 Duty::Told(until) if clients.clock.monotonic() >= *until => {
                     applied.site_warnings.push(watched.warning(""));
                 }
@@ -236,8 +244,15 @@ impl SiteCheck {
                 applied.site_warnings.push(watched.warning(&format!(" any more; {excuse}")));
                 continue;
             }
+            // If the site is meant to go, its owner has to know where git still names it.
+            let listed_by = match watched.named.source {
+                Source::List if before.service != scope.name() => {
+                    format!(", which {} lists in its x-renew,", before.service)
+                }
+                Source::List | Source::Label => String::new(),
+            };
             let message = format!(
-                "{} answered before the change (status {}), and still fails {} s after it ({})",
+                "{}{listed_by} answered before the change (status {}), and still fails {} s after it ({})",
                 before.site,
                 before.status,
                 patience.as_secs(),
@@ -254,6 +269,10 @@ impl SiteCheck {
         };
         Ok(blamed.into_iter().map(against).collect())
     }
+}
+
+fn site_silent(message: String) -> Problem {
+    Problem::setup(SITE_SILENT.cause(), message, "`renew doctor` asks it again")
 }
 
 /// Returns true if a compose service of the release is to run with other labels.

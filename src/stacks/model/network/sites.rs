@@ -25,7 +25,8 @@ pub fn named_by(key: &ServiceKey, declared: &Value) -> BTreeSet<Site> {
     let labels = labels(declared);
     let routers = traefik::routers(key, &labels);
     let rules = routers.values().filter_map(|router| router.get("rule"));
-    let mut sites: BTreeSet<Site> = rules.flat_map(|rule| traefik::sites_in(rule)).collect();
+    let mut sites: BTreeSet<Site> =
+        rules.filter_map(|rule| traefik::sites_in(rule)).flatten().collect();
     sites.extend(of_caddy(&labels));
     let variable = |name| declared["environment"][name].as_str().unwrap_or_default();
     let path = variable("VIRTUAL_PATH");

@@ -20,6 +20,9 @@ pub type Router = BTreeMap<String, String>;
 /// Finds the HTTP routers, by name, in the labels of the compose service `key`. There are none if
 /// it is disabled for Traefik.
 pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<String, Router> {
+    if is_disabled(labels) {
+        return BTreeMap::new();
+    }
     let (mut routers, mut services) = (BTreeMap::<String, Router>::new(), BTreeSet::new());
     for (label, value) in labels {
         // Traefik ignores the case of its own words, but not that of a name.
@@ -27,7 +30,6 @@ pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<
         let name = label.split('.').nth(3).unwrap_or_default();
         let value = value.trim();
         match lower.splitn(5, '.').collect::<Vec<_>>()[..] {
-            ["traefik", "enable"] if is_false(value) => return BTreeMap::new(),
             ["traefik", "http", "routers", _, option] => {
                 let router = routers.entry(name.to_owned()).or_default();
                 router.insert(option.to_owned(), value.to_owned());
@@ -45,17 +47,33 @@ pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<
     routers
 }
 
-/// The spellings of Go's `strconv.ParseBool`.
-fn is_false(value: &str) -> bool {
-    ["false", "f", "0"].iter().any(|it| value.eq_ignore_ascii_case(it))
+/// Returns true if `traefik.enable` is false, in a spelling of Go's `strconv.ParseBool`.
+fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
+    let is_false =
+        |value: &str| ["false", "f", "0"].iter().any(|it| value.trim().eq_ignore_ascii_case(it));
+    labels
+        .iter()
+        .any(|(label, value)| label.eq_ignore_ascii_case("traefik.enable") && is_false(value))
 }
 
-/// The sites in a rule. A rule that cannot be read has none.
-pub fn sites_in(rule: &str) -> Vec<Site> {
+/// Returns true if Traefik would refuse a label: a rule with a wrong syntax, or a misspelt section
+/// such as `traefik.http.router`.
+pub fn has_typo(key: &ServiceKey, labels: &BTreeMap<String, String>) -> bool {
+    const SECTIONS: [&str; 4] = ["routers", "services", "middlewares", "serverstransports"];
+    let lower = Vec::from_iter(labels.keys().map(|label| label.to_ascii_lowercase()));
+    let mut sections =
+        lower.iter().filter_map(|it| it.strip_prefix("traefik.http.")?.split('.').next());
+    let routers = routers(key, labels);
+    let mut rules = routers.values().filter_map(|router| router.get("rule"));
+    !is_disabled(labels) && sections.any(|it| !SECTIONS.contains(&it))
+        || rules.any(|rule| sites_in(rule).is_none())
+}
+
+/// The sites in a rule; `None` if it cannot be read.
+pub fn sites_in(rule: &str) -> Option<Vec<Site>> {
     let mut parser = Parser { rest: rule, depth: 0 };
-    let alternatives = parser.any_of().filter(|_| parser.rest.trim().is_empty());
-    let site = |it: Alternative<'_>| Site::named(it.host?, it.path);
-    alternatives.into_iter().flatten().filter_map(site).collect()
+    let alternatives = parser.any_of().filter(|_| parser.rest.trim().is_empty())?;
+    Some(alternatives.into_iter().filter_map(|it| Site::named(it.host?, it.path)).collect())
 }
 
 /// One way to satisfy a rule.
@@ -171,8 +189,26 @@ mod tests {
             ("Host(`a`) Host(`b`)", ""),
             (&deep, ""),
         ] {
-            let found = Vec::from_iter(sites_in(rule).iter().map(Site::to_string)).join(" ");
+            let found =
+                Vec::from_iter(sites_in(rule).iter().flatten().map(Site::to_string)).join(" ");
             assert_eq!(found, sites, "{rule:.80}");
+        }
+    }
+
+    #[test]
+    fn a_typo_is_told_from_a_rule_without_a_site() {
+        for (label, rule, expected) in [
+            ("traefik.http.routers.a.rule", "HostRegexp(`.*`)", false),
+            ("traefik.http.routers.a.rule", "Host(`a)", true),
+            ("traefik.http.routers.a.rule", "Host(a)", true),
+            ("traefik.http.router.a.rule", "Host(`a`)", true),
+        ] {
+            let labels = [(label.to_owned(), rule.to_owned())].into();
+            assert_eq!(
+                has_typo(&ServiceKey::new("shop", "web"), &labels),
+                expected,
+                "{label} {rule}"
+            );
         }
     }
 

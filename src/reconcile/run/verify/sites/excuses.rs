@@ -103,7 +103,7 @@ impl Excuses<'_> {
                 self.plan.target.effective().service(proxy).is_some_and(|it| it.replicas > 0);
             let ways = self.proxies.ways_to(named, None);
             let is_part = is_wanted && self.changed.contains(proxy)
-                || ways.iter().any(|(other, ..)| self.changed.contains(&other.key()));
+                || ways.iter().any(|way| self.changed.contains(&way.proxy.key()));
             let runs = self.proxies.containers_of(proxy).any(|it| it.state == State::Running);
             return Ok(!is_part && !runs);
         }
