@@ -79,7 +79,7 @@ fn the_selection_of_pairs_misses_none() {
 fn every_reason_to_wait_has_a_row() {
     let mut in_product = BTreeSet::new();
     for (file, name) in
-        [("decide/in_force/why.rs", "Why"), ("reconcile/preflight/vetoes.rs", "Source")]
+        [("decide/effective_version/why.rs", "Why"), ("reconcile/preflight/vetoes.rs", "Source")]
     {
         let path = format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"));
         let source = std::fs::read_to_string(path).expect("the source");
