@@ -58,7 +58,9 @@ pub fn note_variables(tree: &Tree, draft: &mut Draft) {
         if !names.is_empty() {
             draft.notes.push(format!(
                 "doco-cd supplied {} through {}, and renew does not. Put each into an env_file, or have \
-                 env_command print it. Until then it is blank, or has the default of the compose file",
+                 env_command print it. Until then it is blank, or has the default of the compose file. To \
+                 keep the references to a secret manager in git, see \"Name the secrets in git\" in \
+                 docs/secrets.md",
                 Vec::from_iter(names).join(", "),
                 file.display()
             ));
