@@ -130,7 +130,7 @@ endless:
 chaos: setup $(if $(POINT)$(RESUME),,leases)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
 	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: container::own_kills:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
 
 ## Kills the holder of a lease slot a hundred times: between its requests to etcd,

@@ -11,6 +11,7 @@ mod doctor;
 mod fleet;
 mod follow;
 mod health;
+mod helper;
 mod history;
 mod init;
 mod invite;
@@ -98,6 +99,9 @@ pub fn main() -> ExitCode {
     }
     if notices::serve_if_asked(std::env::args_os().skip(1)) {
         return ExitCode::SUCCESS;
+    }
+    if let Some(code) = helper::serve_if_asked(std::env::args_os().skip(1)) {
+        return ExitCode::from(code);
     }
     let parsed = args::parse(COMMANDS, std::env::args_os().skip(1));
     let code = parsed.and_then(execute).unwrap_or_else(|message| {

@@ -184,7 +184,8 @@ pub struct PassReport {
 /// The report of a pass, or the problems that prevented the pass.
 type PassResult = Result<PassReport, Vec<Problem>>;
 
-fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
+/// Makes the pass of a sync or a plan, and prints nothing.
+pub(super) fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> PassResult {
     let load = || load_config(file, args).inspect_err(|_| self_update::give_up(file));
     let mut first = load()?;
     if !(args.dry_run || args.now || args.attended)
@@ -223,7 +224,8 @@ fn finish(usable: UsableConfig, mut report: Report, args: &SyncArgs) -> PassRepo
     if shows_warnings(args) {
         warn_of_other_hosts(&usable.config, args);
     }
-    if !args.dry_run {
+    // The helper may be older than the file, so the daemon judges that.
+    if !args.dry_run && !container::is_helper() {
         let event = Event::Config(&usable.file_errors);
         events::publish(&usable.config, SystemClock::default().now(), None, event);
     }
@@ -263,9 +265,11 @@ pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, V
 
 /// Stores the text of the configuration as the last good copy. Does nothing without a repository,
 /// since that could create a mistyped `repo.dir`. The pass itself reports a state directory that is
-/// unwritable or insecure.
+/// unwritable or insecure. While renew's container is updated, only the helper keeps the copy, so that
+/// the old version can load it.
 pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
     if config.repo.dir.ancestors().any(|dir| dir.join(".git").exists())
+        && !reconcile::may_roll_back(&StateDir::at(&config.state_dir))
         && StateDir::at(&config.state_dir).check().is_ok()
         && let Err(cause) = config::last_good::store(&config.state_dir, path, text)
     {

@@ -234,6 +234,8 @@ static TABLE: &[ConfigField] = &[
         "let `renew push --include-self` order an update"),
     field("self_update.supervised", FieldType::Bool, Described("`true` in a systemd unit with `Restart=always`"),
         "something restarts the daemon, so it may exit for an update"),
+    field("self_update.own_stack", FieldType::Bool, Is("false"),
+        "in a container, deploy renew's own stack too, through a helper container"),
     field("services", FieldType::Objects, Required,
         "what to keep running; at least one"),
     field("services[].name", FieldType::Name, Described("required without `discover`"),

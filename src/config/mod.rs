@@ -253,7 +253,8 @@ fn read_document(
     let repo = host::read_repo(&mut reader, &dir);
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
-    let config = Config {
+    let updates_own_stack = reader.flag_or_preset("self_update.own_stack");
+    let mut config = Config {
         instance: host::read_instance(&mut reader, &absolute),
         heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
@@ -275,6 +276,10 @@ fn read_document(
         repo,
         state_dir,
     };
+    let templates = config.discovery.entries.iter_mut().map(|entry| &mut entry.template);
+    for service in config.services.iter_mut().chain(templates) {
+        service.host_settings.updates_own_stack = updates_own_stack;
+    }
     sink.silence("", &config.acknowledge);
     Some(config)
 }

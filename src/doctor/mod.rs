@@ -10,6 +10,7 @@ pub(crate) mod fuzz;
 mod jobs;
 mod leases;
 mod notices;
+mod own_stack;
 mod peers;
 mod push;
 mod registries;
@@ -43,6 +44,7 @@ const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, 
 /// The checks between those of the repository and of the registries, in order.
 const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
     container::check,
+    own_stack::check,
     files::state,
     files::disks,
     snapshots::check,

@@ -21,12 +21,25 @@ typed=
 tty=false no_tty=-T
 [ -t 0 ] && [ -t 1 ] && [ -t 2 ] && tty=true no_tty=
 
-ask() { docker container inspect --format "$1" "$container" 2>/dev/null; }
+ask() { docker container inspect --format "$1" "${2:-$container}" 2>/dev/null; }
 
 if other=$(ask '{{.Config.WorkingDir}}') && [ "$other" != "$folder" ]; then
     echo "renew: the container $container belongs to $other, not to $folder" >&2
     echo "  -> repeat \`init\` in $folder with --replace, which chooses a free name" >&2
     exit 1
+fi
+# An update of renew's own container would end `wait`, so that runs in a copy of the version before.
+if [ "$1" = wait ] && grep -qs '"own_stack" *: *true' "$folder/renew.json"; then
+    for like in "$container-helper" "$container"; do
+        image=$(ask '{{.Image}}' "$like") || continue
+        exec docker run --rm --interactive --tty=$tty --no-healthcheck --network host --pid host --uts host \
+            --volumes-from "$like" --user "$(ask '{{.Config.User}}' "$like")" --workdir "$folder" \
+            --env-file /dev/fd/3 --env RENEW_COMMAND=$typed --label com.docker.compose.oneoff=True \
+            --label com.docker.compose.project="$container" --label com.docker.compose.service="$service" \
+            --entrypoint renew "$image" "$@" 3<<END
+$(ask '{{range .Config.Env}}{{println .}}{{end}}' "$like" | grep '^[A-Za-z_][A-Za-z0-9_]*=')
+END
+    done
 fi
 if [ "$(ask '{{.State.Status}}')" = running ]; then
     exec docker exec --interactive --tty=$tty --env RENEW_COMMAND=$typed "$container" renew "$@"

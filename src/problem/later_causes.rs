@@ -19,6 +19,10 @@ later_causes! {
     SITE_SILENT = "site_silent" in Running: "Check its route, restart a proxy that has kept an old address, or list another address under `sites` in `x-renew`.";
     /// Two stacks define one router of Traefik differently, so Traefik drops both.
     ROUTER_TAKEN = "router_taken" in Running: "Give one of the routers another name.";
+    /// A [helper container](container.md#let-renew-update-itself) works on renew's own stack, so the run was skipped.
+    HELPER_AT_WORK = "helper_at_work" in Running: "Nothing is needed. `renew wait` follows the change.";
+    /// The [helper container](container.md#let-renew-update-itself) could not start, or has not finished.
+    HELPER_FAILED = "helper_failed" in Running: "Read `helper.log` in the state directory. `renew sync` tries again at once.";
 }
 
 /// The key of such a cause.

@@ -11,7 +11,9 @@ use std::ops::{Deref, DerefMut};
 use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
-pub(crate) use later_causes::{DATA_IN_CONTAINER, ROUTER_TAKEN, SITE_SILENT, STAYS_UNHEALTHY};
+pub(crate) use later_causes::{
+    DATA_IN_CONTAINER, HELPER_AT_WORK, HELPER_FAILED, ROUTER_TAKEN, SITE_SILENT, STAYS_UNHEALTHY,
+};
 
 use crate::secrets::hide;
 use crate::text::normalize::normalize;

@@ -7,6 +7,7 @@
 //! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`, `watch`: one run of one service, step by step; the outages that fail no run.
+//! - `helper`: the container that replaces renew's own.
 //! - `moved_data`: data whose place has changed, and where a rollback finds it.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
 //! - `snapshots`: copies users' data before a change, and restores it.
@@ -25,6 +26,7 @@ mod engine_events;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod handover;
+mod helper;
 mod images;
 mod moved_data;
 mod observe;
@@ -43,6 +45,8 @@ mod watch;
 
 pub(crate) use engine_events::listen_and_watch;
 pub use engine_events::{FaultListener, listen_to_engine};
+pub(crate) use helper::duty::Duty;
+pub(crate) use helper::{HELPER_FLAG, may_roll_back};
 pub use images::disk_space::bytes;
 pub use observe::health::find_incidents;
 pub(crate) use observe::health::poll_health;

@@ -44,9 +44,10 @@ use chrono::{DateTime, Utc};
 use crate::answers;
 use crate::clients::tracker::Tracker;
 use crate::config::Service;
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Cause, HELPER_AT_WORK, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
+use crate::reconcile::helper::{self, duty::Duty};
 use crate::reconcile::record::{compared, history};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::snapshots::traffic::Traffic;
@@ -281,8 +282,10 @@ impl Run {
             }
         };
         // The run is over, and the lock is released after this block. Store and publish the result,
-        // unless the run was postponed for another service and so has none.
-        if let Some(mut locked) = self.locked.take().filter(|_| !cx.queue.is_postponed(name)) {
+        // unless the run has none: it was postponed for another service, or left to the helper.
+        let is_left = report.error.as_ref().is_some_and(|it| it.cause == HELPER_AT_WORK.cause());
+        let has_result = !is_left && !cx.queue.is_postponed(name);
+        if let Some(mut locked) = self.locked.take().filter(|_| has_result) {
             let is_news = compared::store(cx, &locked.lock, locked.compared.take(), &report);
             history::publish(cx, &locked.lock, &report, locked.began);
             let has_worked = locked.tracker.take().is_some_and(|tracker| tracker.has_steps());
@@ -308,10 +311,14 @@ impl Run {
         }
         // The rest is the beginning of a run. Register the configured secrets before any output.
         secrets::know(of_service(service));
-        if let Some(report) = pause::paused(cx, service)? {
+        let duty = Duty::of(cx.clients, cx.config, name);
+        if let Some(report) = pause::paused(cx, service)?
+            && !duty.map_or(Ok(false), |duty| duty.overrules_pause())?
+        {
             return Ok(report);
         }
         pause::remove_expired(cx, service);
+        helper::give_way(cx.clients, cx.config, service)?;
         let lock = take_lock(cx, service, &mut self.lock_wait)?;
         // A compose or script process of a killed run may still be at work, and would interfere.
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {

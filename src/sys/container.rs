@@ -27,10 +27,15 @@ pub(crate) const OF_INIT: &str = "# Written by `renew init`.";
 /// The names of that command. A clone may have the first.
 pub(crate) const SCRIPT_NAMES: [&str; 2] = ["renew", "renew.sh"];
 
+/// The label of a helper container, whose value is the name of the container that it updates. The
+/// labels below it take the place of compose's, as in `renew.helper.project`.
+pub(crate) const HELPER: &str = "renew.helper";
+
 /// The engine's answer about the container; `None` if it does not know it.
 static OWN: OnceLock<Option<OwnContainer>> = OnceLock::new();
 
-/// renew's container as the engine describes it.
+/// renew's container as the engine describes it. A helper has the name and the origin of the container
+/// that it updates.
 #[derive(Debug, Default)]
 pub(crate) struct OwnContainer {
     pub name: String,
@@ -47,6 +52,8 @@ pub(crate) struct OwnContainer {
     pub working_dir: PathBuf,
     /// True if its own command is the daemon.
     pub runs_daemon: bool,
+    /// True if this process runs in the helper.
+    pub is_helper: bool,
 }
 
 /// The call of compose that has made a container.
@@ -308,6 +315,11 @@ pub(crate) fn own() -> Option<&'static OwnContainer> {
 /// The call of compose that has made the container.
 pub(crate) fn compose() -> Option<&'static ComposeOrigin> {
     own()?.compose.as_ref()
+}
+
+/// Returns true in the helper container that updates renew's own.
+pub(crate) fn is_helper() -> bool {
+    own().is_some_and(|own| own.is_helper)
 }
 
 /// Keeps the first answer to `ask`, which gets the id of the container.

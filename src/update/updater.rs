@@ -138,7 +138,7 @@ impl<'a> Updater<'a> {
         Err(Problem::setup(
             Cause::InContainer,
             "self_update is refused in a container: the image has to say which renew runs, and brings git and compose too",
-            "pull or build a newer image, and recreate the container; renew.json needs no self_update",
+            "pull or build a newer image, and recreate the container; `self_update.own_stack` lets renew do that",
         ))
     }
 

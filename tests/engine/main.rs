@@ -44,6 +44,8 @@ mod container {
     mod main_path;
     #[allow(dead_code, reason = "as above")]
     mod nas;
+    #[allow(dead_code, reason = "as above")]
+    mod own_stack;
     mod postgresql;
 }
 mod crossings;

@@ -60,6 +60,9 @@ mod container {
     mod in_force;
     mod lifecycle;
     pub mod nas;
+    mod own_kills;
+    mod own_stack;
+    mod own_update;
     mod paths;
     mod verdict;
 }

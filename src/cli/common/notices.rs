@@ -162,5 +162,5 @@ fn hand_over(config: &Config, line: &str) -> io::Result<()> {
 fn exit_kills_children() -> bool {
     env::text("INVOCATION_ID").is_some() && !logging::has_terminal()
         || std::process::id() == 1
-        || container::own().is_some_and(|own| own.lifetime == Lifetime::OneCommand)
+        || container::own().is_some_and(|own| own.lifetime == Lifetime::OneCommand || own.is_helper)
 }

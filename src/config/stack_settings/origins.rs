@@ -42,12 +42,15 @@ pub struct HostSettings {
     pub(crate) own_names: Vec<String>,
     /// `verify.sites`, for which `Verify` can gain no field.
     pub(super) verify_sites: Option<bool>,
+    /// `self_update.own_stack`, for which `SelfUpdate` can gain no field. All services have the same value.
+    pub(crate) updates_own_stack: bool,
 }
 
 /// Shows what has an effect, without the spelling of the values.
 impl fmt::Debug for HostSettings {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let effective = (self.reads_stacks, self.written(None), self.verify_sites);
+        let effective =
+            (self.reads_stacks, self.written(None), self.verify_sites, self.updates_own_stack);
         out.debug_tuple("HostSettings").field(&effective).finish()
     }
 }
@@ -81,7 +84,7 @@ impl HostSettings {
         }
         own_names.retain(|name| !is_foreign(name));
         let (values, verify_sites) = (values.into_values().collect(), reader.flag("verify.sites"));
-        HostSettings { reads_stacks, values, own_names, verify_sites }
+        HostSettings { reads_stacks, values, own_names, verify_sites, updates_own_stack: false }
     }
 
     /// Returns true if `verify.sites` is on.

@@ -46,6 +46,10 @@ pub const STALE: Backoff =
 pub const RESTART: Backoff =
     Backoff { free: 0, first: TimeDelta::seconds(5), longest: TimeDelta::minutes(5) };
 
+/// For the helper that updates renew's container. A kill may have cut the first one off.
+pub(crate) const HELPER: Backoff =
+    Backoff { free: 1, first: TimeDelta::minutes(1), longest: TimeDelta::hours(1) };
+
 impl Backoff {
     /// The delay after this many consecutive failures.
     pub fn after(&self, failures: u32) -> TimeDelta {

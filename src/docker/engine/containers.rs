@@ -3,6 +3,7 @@
 
 pub(super) mod archive;
 pub(super) mod exec;
+pub(super) mod helper;
 pub(super) mod hooks;
 pub(super) mod idle;
 pub(super) mod logs;
@@ -21,7 +22,7 @@ use super::client::Engine;
 use super::error::EngineError;
 use super::types::{Container, ContainerId, ImageId, Inspected, State};
 use super::wire;
-use crate::sys::container;
+use crate::sys::container::{self, HELPER};
 use crate::sys::net::http::{Method, escape};
 use crate::sys::net::ports::Port;
 use hooks::{HOOK, is_hook};
@@ -80,12 +81,12 @@ impl Engine {
     }
 
     /// All containers of the host, running or not, without those of `compose run` and of lifecycle
-    /// hooks.
+    /// hooks, and without the helper that updates renew's container.
     pub(crate) fn lasting_containers(&self) -> Result<Vec<Container>, EngineError> {
         let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
-        let lasting = listed
-            .into_iter()
-            .filter(|one| !is_one_off(&one.labels) && !one.labels.contains_key(HOOK));
+        let is_marked =
+            |one: &wire::Listed| [HOOK, HELPER].iter().any(|it| one.labels.contains_key(*it));
+        let lasting = listed.into_iter().filter(|one| !is_one_off(&one.labels) && !is_marked(one));
         Ok(lasting.map(Container::from).collect())
     }
 

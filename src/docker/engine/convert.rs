@@ -16,7 +16,7 @@ use crate::decide::version::PG_MAJOR;
 use crate::docker::digest::Digest;
 use crate::maps::IntoMap;
 use crate::sys::container::{
-    self, Access, ComposeOrigin, Grant, Lifetime, Namespace, OwnContainer, OwnMount,
+    self, Access, ComposeOrigin, Grant, HELPER, Lifetime, Namespace, OwnContainer, OwnMount,
 };
 use crate::sys::net::ports::{Port, Protocol};
 
@@ -56,10 +56,15 @@ impl From<Info> for types::Info {
 impl From<Listed> for types::Container {
     fn from(mut raw: Listed) -> types::Container {
         // renew's own mounts only show it the host. They do not make it a user of anybody's data.
-        if container::id() == Some(&raw.id) {
+        let label = |name: &str| raw.labels.get(&format!("com.docker.compose.{name}")).cloned();
+        let is_updated_here = container::compose().is_some_and(|own| {
+            container::is_helper()
+                && label("project").as_ref() == Some(&own.project)
+                && label("service").as_ref() == Some(&own.service)
+        });
+        if container::id() == Some(&raw.id) || is_updated_here || raw.labels.contains_key(HELPER) {
             raw.mounts.clear();
         }
-        let label = |name: &str| raw.labels.get(&format!("com.docker.compose.{name}")).cloned();
         types::Container {
             name: own_name(&raw.names),
             project: label("project").unwrap_or_default(),
@@ -172,7 +177,9 @@ impl From<Inspected> for OwnContainer {
         let working_dir = raw.config.working_dir.clone().into();
         let runs_daemon = container::starts_daemon(&raw.args);
         let seen = types::Inspected::from(raw);
-        let label = |name: &str| seen.labels.get(&format!("com.docker.compose.{name}")).cloned();
+        let updated = seen.labels.get(HELPER).cloned();
+        let prefix = if updated.is_some() { HELPER } else { "com.docker.compose" };
+        let label = |name: &str| seen.labels.get(&format!("{prefix}.{name}")).cloned();
         let modes = Namespace::ALL.into_iter().zip([seen.network_mode, seen.pid_mode, uts_mode]);
         let mounts =
             seen.mounts.into_iter().filter(|it| !it.source.is_empty()).map(|it| OwnMount {
@@ -181,7 +188,8 @@ impl From<Inspected> for OwnContainer {
                 access: if it.writable { Access::Write } else { Access::Read },
             });
         OwnContainer {
-            name: seen.name,
+            is_helper: updated.is_some(),
+            name: updated.unwrap_or(seen.name),
             image: seen.image_ref,
             compose: label("project").zip(label("service")).map(|(project, service)| {
                 ComposeOrigin {

@@ -22,6 +22,7 @@ mod wire;
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
 pub(crate) use containers::archive::ContainerFile;
 pub(crate) use containers::exec::{ExecId, exec_exit_code, start_exec};
+pub(crate) use containers::helper::{create_helper, remove_helper};
 pub(crate) use containers::hooks::{Aliases, HOOK, NewHook, has_begun};
 pub(crate) use containers::idle::{create_stand_in, is_stand_in};
 pub use containers::logs::{LogTail, log_tail};

@@ -205,8 +205,8 @@ causes! {
         NoEffect = "no_effect" in Warning: "Correct it, or remove it.";
         /// Compose by hand would [start a version that waits](rules/waiting.md) or has failed.
         StartsByHand = "starts_by_hand" in Warning: "Use `renew compose` until the wait has ended.";
-        /// renew runs in a container of this stack, and [only observes it](container.md#update-renew).
-        OwnStack = "own_stack" in Warning: "Update it with the printed command.";
+        /// renew runs in a container of this stack, and [only observes it, or refuses this change](rules/own-container.md).
+        OwnStack = "own_stack" in Warning: "Update it with the printed command, or do what the message says.";
         /// Cron reads the days of a [schedule](schedules.md) in a way that surprises.
         AmbiguousSchedule = "ambiguous_schedule" in Warning: "Check the next times.";
         /// The schedule never fires in a window.

@@ -174,7 +174,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         encrypted: stack.encrypted(),
         host_paths: all_asked_paths(stack.model()).map(PathBuf::from).collect(),
     });
-    let exposures = exposures(cx, &stacks.list).iter().map(Exposure::warning).collect();
+    let exposures = exposures(cx, service, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
     let scanner =
         DataScanner { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };

@@ -43,7 +43,7 @@ use crate::reconcile::apply::blind;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::{Outcome, Report};
-use crate::reconcile::watch;
+use crate::reconcile::{helper, watch};
 use crate::stacks::resolve::reuse;
 use crate::stacks::source::fetch::Fetched;
 use crate::stacks::source::open::{awaits_first_push, open_or_clone};
@@ -109,6 +109,8 @@ pub struct Pass {
     known: Option<Stamp>,
     /// The progress of the wait in `await_other_run`.
     other_run: LockWait,
+    /// The progress of the wait for the helper that replaces renew's container.
+    helper: LockWait,
 }
 
 /// The state of a pass between two turns.
@@ -249,6 +251,7 @@ impl Pass {
     /// Starts the pass. A pass over one service first tries what another pass has read from git and
     /// the engine, and ends at once if that shows nothing to do.
     fn begin(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
+        helper::await_verdict(clients, request.config, &mut self.helper)?;
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
             && let Some(report) = round.try_run(clients, request.config, service)?

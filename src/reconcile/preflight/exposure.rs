@@ -9,6 +9,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use crate::config::Service;
 use crate::config::checks::risks::Sensitive;
 use crate::decide::closure::closure;
 use crate::decide::next_command::NextCommand;
@@ -17,7 +18,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::context::Context;
 use crate::stacks::model::Model;
 use crate::stacks::model::privileges::mounted_paths;
-use crate::stacks::stack::Stack;
+use crate::stacks::stack::{Stack, own};
 use crate::state::Record;
 use crate::sys::container::Access;
 use crate::sys::disk::fs::real;
@@ -45,19 +46,23 @@ impl Exposure {
 }
 
 /// Lists the exposures of some stacks, wherever the links of the commit and of this host lead.
-pub fn exposures(cx: &Context<'_>, stacks: &[Stack]) -> Vec<Exposure> {
+pub fn exposures(cx: &Context<'_>, service: &Service, stacks: &[Stack]) -> Vec<Exposure> {
     let sensitive = LazyCell::new(|| {
         Sensitive::new(cx.config, [cx.git.top().join(".git"), cx.git.common_dir()])
     });
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
-    // The stack that runs renew itself is exempt.
-    for stack in stacks.iter().filter(|stack| !stack.runs_renew()) {
+    // renew's own compose service is exempt, and so is the rest of its stack if no run changes that.
+    let own = own::key();
+    for stack in stacks.iter().filter(|stack| !own::is_observed(service, stack)) {
         let model = stack.model();
         for (name, _) in model.services() {
+            let key = ServiceKey::new(stack.project(), name);
+            if own.as_ref() == Some(&key) {
+                continue;
+            }
             for (source, access) in own_and_borrowed(model, name) {
                 for directory in sensitive.reached_by(&place_of(stack, &source)) {
-                    let key = ServiceKey::new(stack.project(), name);
-                    let widest = found.entry((key, directory)).or_insert(access);
+                    let widest = found.entry((key.clone(), directory)).or_insert(access);
                     *widest = access.max(*widest);
                 }
             }

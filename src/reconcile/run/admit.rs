@@ -15,6 +15,7 @@ mod left_files;
 mod missing_images;
 mod namespaces;
 mod networks;
+mod own_stack;
 mod paused_dependents;
 pub mod pre_script;
 pub mod preflight;
@@ -144,6 +145,7 @@ impl Admission {
                     WayBack::Clear(Some(clearing)) => return Ok(Course::Restore(clearing)),
                     WayBack::Clear(None) => {}
                 },
+                Check::OwnStack => own_stack::admit(scope, plan, (record, tried), &mut self.lock)?,
                 Check::Script => pre_script::ask(scope, plan, applied)?,
             }
             *self = Admission { n_passed: self.n_passed + 1, ..Admission::default() };

@@ -48,6 +48,8 @@ pub enum Check {
     Files,
     /// Lets `renew rollback` or a restore go ahead only if the old release can be created.
     WayBack,
+    /// Leaves a change of the stack that renew runs in to the helper container.
+    OwnStack,
     /// Runs the `pre_script` of the service, which may object to the change.
     Script,
 }
@@ -57,7 +59,8 @@ impl Check {
     /// come before those that judge the actions.
     pub const ALL: &[Check] = &[
         Gate, Ties, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
-        Preflight, BackOff, Handover, OldImages, Networks, Refusals, Files, WayBack, Script,
+        Preflight, BackOff, Handover, OldImages, Networks, Refusals, Files, WayBack, OwnStack,
+        Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check. `Plan` and `PushPlan` are the dry
@@ -83,8 +86,8 @@ impl Check {
                 Sync | Plan | PushPlan => true,
                 HealDuringBuild | Rollback | RollbackDuringBuild => false,
             },
-            // A plan expects builds and pulls to succeed, and waits for no lock.
-            Builds | Repository | OldImages => match kind {
+            // A plan expects builds and pulls to succeed, waits for no lock, and starts no helper.
+            Builds | Repository | OldImages | OwnStack => match kind {
                 Sync | HealDuringBuild | Rollback | RollbackDuringBuild => true,
                 Plan | PushPlan => false,
             },

@@ -39,6 +39,7 @@ use crate::reconcile::verify::subject::InitialState;
 use crate::stacks::source::worktree::Moving;
 use crate::stacks::stack::builds::Sources;
 use crate::stacks::stack::declared;
+use crate::stacks::stack::own;
 use crate::state::Record;
 use crate::state::record::succession::Successor;
 
@@ -117,7 +118,10 @@ impl SnapshotProspect {
             }
         }
         // An inner run (a rollback, or healing during a build) takes no snapshot.
-        let is_wanted = scope.service.takes_snapshots() && !scope.is_inner();
+        // The mounts of renew's own stack are the data of all other stacks.
+        let is_own = own::has_helper(scope.service)
+            && own::key().is_some_and(|key| record.service(&key).is_some());
+        let is_wanted = scope.service.takes_snapshots() && !scope.is_inner() && !is_own;
         // Of the unverified compose services, keep those whose image differs from the release. The
         // observation's copy of the record shows what a killed run has created.
         let mut begun = observation.unproven.clone();

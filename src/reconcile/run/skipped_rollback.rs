@@ -8,6 +8,7 @@ use super::scope::RunScope;
 use crate::config::value::choice::OnFailure;
 use crate::decide::failure::after_migration;
 use crate::decide::plan::ServiceKey;
+use crate::stacks::stack::own;
 use crate::state::Record;
 
 /// The compose services that are not rolled back, each with the reason.
@@ -23,6 +24,8 @@ pub fn hindrance(
     one_shot: Option<&ServiceKey>,
 ) -> Option<String> {
     let on_failure = scope.service.for_compose_service(&key.service).on_failure;
+    // A failed renew goes back even after a job, since nothing else would deploy its fix.
+    let one_shot = one_shot.filter(|_| own::key().as_ref() != Some(key));
     Some(match (record.service(key), on_failure, one_shot) {
         // This is the very first deployment. If only this compose service is new, its rollback is
         // its removal.

@@ -157,7 +157,7 @@ impl Target {
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
             contested: cx.worktree.contested(scope.name()),
-            exposures: exposure::exposures(cx, &stacks.list),
+            exposures: exposure::exposures(cx, service, &stacks.list),
             stacks,
             desired: Desired::default(),
             fallback: None,
@@ -431,6 +431,11 @@ impl Target {
     /// Returns true if a compose service is rolled back to the current release, or kept there.
     pub fn restores(&self, key: &ServiceKey) -> bool {
         matches!(self.decision.of(key), EffectiveVersion::GoesBack(_))
+    }
+
+    /// The same, but only after a failure, and not by a person's order.
+    pub fn undoes_failure(&self, key: &ServiceKey) -> bool {
+        matches!(self.decision.of(key), EffectiveVersion::GoesBack(why) if why.is_failure())
     }
 
     /// The files of the working tree that may be updated to the target commit.

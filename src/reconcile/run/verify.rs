@@ -7,6 +7,7 @@
 
 pub mod at_work;
 pub mod failure;
+mod own_daemon;
 pub mod own_url;
 mod sites;
 pub mod soak;
@@ -18,14 +19,15 @@ use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 use crate::wait::Resumable;
 use at_work::WorkCheck;
+use own_daemon::DaemonCheck;
 use own_url::UrlCheck;
 use sites::SiteCheck;
 use soak::Soak;
 
 /// The part of the step that is due.
 pub enum Verifying {
-    /// The soak, and then the wait for the URL and the sites.
-    Watch(Box<Soak>, Option<Box<UrlCheck>>),
+    /// The soak, and then the waits for renew's own daemon, and for the URL and the sites.
+    Watch(Box<Soak>, DaemonCheck, Option<Box<UrlCheck>>),
     Work(Box<WorkCheck>),
 }
 
@@ -37,7 +39,11 @@ impl Verifying {
         record: &Record,
         applied: &Applied,
     ) -> Verifying {
-        Verifying::Watch(Box::new(Soak::new(scope, plan, record, applied)), None)
+        Verifying::Watch(
+            Box::new(Soak::new(scope, plan, record, applied)),
+            DaemonCheck::default(),
+            None,
+        )
     }
 
     /// Takes the three checks in turn, and updates the verdicts in `applied`. A check that has to
@@ -51,12 +57,13 @@ impl Verifying {
     ) -> Resumable<()> {
         loop {
             *self = match self {
-                Verifying::Watch(soak, url @ None) => {
+                Verifying::Watch(soak, daemon, url @ None) => {
                     soak.advance(scope, plan, record, applied)?;
+                    daemon.advance(scope, plan, applied)?;
                     *url = Some(Box::new(UrlCheck::new(scope, plan, record, applied)));
                     continue;
                 }
-                Verifying::Watch(soak, Some(url)) => {
+                Verifying::Watch(soak, _, Some(url)) => {
                     let has_failed =
                         url.has_silent_site() && soak.fails_later(scope, plan, applied)?;
                     let sites = match has_failed {

@@ -47,6 +47,7 @@ use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::storage::data::written_by;
+use crate::stacks::stack::own;
 use crate::state::StateDir;
 use crate::state::containers::health_baseline::Checks;
 use crate::sys::net::ports::inside::listens;
@@ -127,6 +128,10 @@ impl Neighbours {
         setting: &Setting,
         mut earlier: Option<&mut ReadinessHistory>,
     ) -> Result<Neighbours, Problem> {
+        // Nothing excuses renew itself: while it fails, nobody would heal the neighbour.
+        if own::key().as_ref() == Some(&setting.key) {
+            return Ok(Neighbours { list: Vec::new(), times: setting.times });
+        }
         if let Some(earlier) = &mut earlier {
             earlier.idleness.read(clients)?;
         }

@@ -10,7 +10,7 @@ use std::path::Path;
 use super::builds::{Sources, asked};
 use super::encrypted_env::encrypted_env_in;
 use super::providers::{made_by, taken_by};
-use super::{Stack, Stacks, policy};
+use super::{Stack, Stacks, own, policy};
 use crate::config::Service;
 use crate::decide::plan::{
     Blanks, Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans,
@@ -36,15 +36,15 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
         own_projects: stacks
             .list
             .iter()
-            .filter(|it| it.runs_renew())
+            .filter(|it| own::is_observed(service, it))
             .map(|it| it.project().to_owned())
             .collect(),
         ..Desired::default()
     };
     let sources = Sources::of(stacks, service);
     for stack in &stacks.list {
-        // renew only observes the stack that it runs in, since a change would end renew itself.
-        let changes = if stack.runs_renew() { &Changes::Observed } else { changes };
+        // Without a helper, a change of the stack that renew runs in would end renew itself.
+        let changes = if own::is_observed(service, stack) { &Changes::Observed } else { changes };
         let mut declared = declared_stack(stack, service, top, changes);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
         if stacks.fallen_back.is_some() {

@@ -94,6 +94,23 @@ impl<'a> StateBackup<'a> {
         FILES.iter().try_for_each(|(name, rule)| self.restore_file(name, *rule))
     }
 
+    /// Takes the copy, or brings it up to date with the files that this version can still read.
+    pub(crate) fn refresh(&self) -> Result<(), Problem> {
+        if !self.copy("").is_dir() {
+            return self.take();
+        }
+        let mut readable = self.names().filter(|name| !self.is_unreadable(name));
+        readable.try_for_each(|name| mirror(&self.original(&name), &self.copy(&name)))
+    }
+
+    /// Puts back only the files that the version before could not read any more.
+    pub(crate) fn restore_unreadable(&self) -> Result<(), Problem> {
+        if !self.copy("").is_dir() {
+            return Ok(());
+        }
+        self.names().try_for_each(|name| self.restore_file(&name, Restore::IfUnreadable))
+    }
+
     /// Names a file that the version before the trial could not read any more.
     pub fn find_unreadable(&self) -> Option<String> {
         self.names().find(|name| self.is_unreadable(name))

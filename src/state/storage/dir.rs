@@ -34,6 +34,8 @@ const FILES: &[&str] = &[
     "ceded-files.json",
     "written-files.json",
     "start-outage.json",
+    "helper.json",
+    "helper.log",
     "folders.json",
     "left-running.json",
     "accepted",

@@ -1,6 +1,7 @@
 //! renew in its image, from `init` to a rollback.
 
 use super::nas::{Nas, quoted};
+use super::own_stack::{CRASHES, OwnStack};
 use crate::support::wait_for;
 
 #[test]
@@ -26,4 +27,26 @@ fn two_commands_lead_to_a_bad_push_undone_with_its_data() {
     wait_for("the health check", 300, || {
         (nas.own("{{.State.Health.Status}}") == "healthy").then_some(())
     });
+}
+
+#[test]
+fn a_commit_replaces_renews_own_container_and_a_bad_one_is_undone() {
+    let Some(own) = OwnStack::open("0s") else { return };
+    own.renew("doctor").shows(&["a helper container updates"]);
+    let shop = own.shop_life();
+
+    own.commit("2", "");
+    own.hand_over();
+    own.renew("wait").expect(0);
+    own.await_rest();
+    assert_eq!(own.version(), "2");
+    assert!(matches!(&own.notices()[..], [one] if one.contains("renew reconfigured")));
+    own.types("cat .renew/helper.log").shows(&["recreate renew"]);
+
+    own.commit("3", CRASHES);
+    own.hand_over();
+    let notice = own.is_undone_to("2");
+    assert!(notice.contains("restarts over and over"), "{notice}");
+    own.renew("why renew").shows(&["cannot begin"]);
+    assert_eq!(own.shop_life(), shop);
 }

@@ -52,6 +52,10 @@ volumes:
   index:
 "#;
 
+/// What a failed test shows.
+const LAST_WORDS: &str = "set +e; exec 2>&1; cat compose.yaml renew.json .renew/helper.*
+    for one in $NAME $NAME-helper; do echo == $one; docker logs $one; done";
+
 pub struct Nas {
     pub sandbox: Sandbox,
     /// The name of renew's container and of its project.
@@ -254,13 +258,12 @@ impl Drop for Nas {
     /// The daemon would heal what the sandbox removes.
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!(
-                "{}",
-                self.types("cat compose.yaml renew.json; docker logs $NAME 2>&1").stdout
-            );
+            eprintln!("{}", self.types(LAST_WORDS).stdout);
         }
         let log = self.sandbox.root().join("daemon.log").display().to_string();
-        self.types(&format!("docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME"));
+        self.types(&format!(
+            "docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME-helper $NAME"
+        ));
         let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
         self.types("docker rmi $IMAGE");
         in_use.remove(&self.name);

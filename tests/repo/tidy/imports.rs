@@ -153,6 +153,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["engine_events"],
     &["pass"],
     &["run", "watch"],
+    &["helper"],
     &["moved_data"],
     &["handover", "takeover", "snapshots", "scripts"],
     &["apply"],

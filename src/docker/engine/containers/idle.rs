@@ -15,7 +15,7 @@ use crate::sys::net::http::escape;
 /// Set on a container that only keeps its image from being pruned.
 const HOLDER: &str = "renew.holder";
 /// The start of compose's own labels.
-const COMPOSE: &str = "com.docker.compose.";
+pub(super) const COMPOSE: &str = "com.docker.compose.";
 /// The label of compose's hash, and its value on a stand-in: no definition has that hash.
 const STAND_IN: (&str, &str) = ("com.docker.compose.config-hash", "stand-in");
 

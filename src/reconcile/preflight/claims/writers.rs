@@ -13,6 +13,7 @@ use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::Model;
 use crate::stacks::model::storage::data::{Data, reaches, written_by};
+use crate::stacks::stack::own;
 use crate::state::{ServiceRecord, StateDir};
 
 /// The data of a `definition` that no container of the compose service has now.
@@ -21,6 +22,10 @@ pub fn unmounted(
     (model, definition): (Model<'_>, &Value),
     observation: &Observation,
 ) -> Vec<Data> {
+    // renew's own mounts only show it the host.
+    if own::key().as_ref() == Some(key) {
+        return Vec::new();
+    }
     let mounted = Vec::from_iter(observation.holders_of(key).flat_map(written_by));
     let mut data = reaches(model, definition);
     data.retain(|place| !mounted.iter().any(|it| it.contains(place)));

@@ -5,7 +5,9 @@
 //! port or a file that cannot be updated. The other functions turn what the plan already shows into
 //! vetoes (reasons not to take an action), or wait for the repository.
 
-use super::{blocked, denied, left_files, missing_images, namespaces, paused_dependents, writers};
+use super::{
+    blocked, denied, left_files, missing_images, namespaces, own_stack, paused_dependents, writers,
+};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Reason, ServiceKey};
 use crate::docker::engine::ContainerId;
@@ -121,6 +123,8 @@ pub fn impossible(
         impossible.extend(left_files::blocked(scope, plan, &forward)?);
         impossible.extend(namespaces::blocked(scope, plan, &forward));
         impossible.extend(paused_dependents::blocked(scope, plan, &forward)?);
+        // Unlike those, this holds up `renew rollback` too.
+        impossible.extend(own_stack::blocked(scope, plan, actions));
     }
     // Check the further images that a container needs, and for blank or encrypted values.
     impossible.extend(pull_jobs::without_helpers(scope, plan, actions));

@@ -105,9 +105,9 @@ pub fn after_run(
     to_check.extend(redeclared.clone());
     pending.files = files_ahead(scope, plan, applied, new);
     // Find out for each stack which compose files the working tree has, and what they declare.
-    // Stacks that have left git, and that of renew itself, never keep older files (`may_stay`).
+    // Stacks that have left git, and an observed one of renew itself, keep no older files (`may_stay`).
     let mut in_tree = Vec::new();
-    for stack in target.stacks.list.iter().filter(|stack| stack_files::may_stay(stack)) {
+    for stack in target.stacks.list.iter().filter(|stack| stack_files::may_stay(target, stack)) {
         let name = stack_files::name_of(stack);
         let needs_check = stack_files::has_any_of(target, stack, &to_check);
         // Start from the files that the stack had before the target commit. The plan has them

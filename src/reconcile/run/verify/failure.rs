@@ -27,6 +27,7 @@ use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::reconcile::run::snapshots::data_rollback;
 use crate::reconcile::run::snapshots::data_rollback::{Change, DataRollback, Served};
 use crate::reconcile::run::ties::{self, Versions};
+use crate::stacks::stack::own;
 use crate::state::Record;
 
 /// A change that was cut off this often counts as failed.
@@ -212,7 +213,9 @@ fn verdicts(
                 && observation.is_completed(key)
         }),
         hindered: all.iter().filter_map(|key| Some((key.clone(), hindrance(key)?))).into_map(),
-        insistent: select(&|key| ties::demands_rollback(scope, key)),
+        insistent: select(&|key| {
+            ties::demands_rollback(scope, key) || own::key().as_ref() == Some(key)
+        }),
         // Those whose old container still runs beside the new one, as under `start_first`.
         still_served: select(&|key| observation.is_still_served(key)),
         // Those of a project that takes the place of another, and so goes back as a whole.

@@ -37,7 +37,7 @@ use crate::stacks::model::Model;
 use crate::stacks::source::path_owners::overlaps;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::Stack;
+use crate::stacks::stack::{Stack, own};
 use crate::state::record::pending::{Declaration, InactiveChange, StackFiles};
 use crate::state::{Record, Resolved, ServiceRecord};
 use crate::sys::sha256::sha256;
@@ -168,7 +168,7 @@ impl Choice<'_> {
         // is set if the target commit does not resolve.
         let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
             || has_any_of(self.target, stack, &going_back);
-        may_stay(stack)
+        may_stay(self.target, stack)
             && (has_any_of(self.target, stack, &self.waiting)
                 || may_be_behind && self.target.stacks.fallen_back.is_none())
     }
@@ -266,9 +266,9 @@ pub fn has_any_of(target: &Target, stack: &Stack, keys: &Keys) -> bool {
 }
 
 /// Returns true if the files of a stack may ever stay back. They may not for a stack that has left
-/// git, nor for the stack that runs renew: a person updates that from the working tree.
-pub fn may_stay(stack: &Stack) -> bool {
-    !stack.resolved.services.is_empty() && !stack.runs_renew()
+/// git, nor for renew's own stack if a person updates that from the working tree.
+pub fn may_stay(target: &Target, stack: &Stack) -> bool {
+    !stack.resolved.services.is_empty() && !own::is_observed(&target.service, stack)
 }
 
 /// Describes the files that a stack had before the target: their commit, what they declare, and in

@@ -1,0 +1,183 @@
+//! The helper: a second container of the image that runs now, which replaces renew's own container.
+//!
+//! Suppose that a commit gives renew's own stack the image `renew:2`. The daemon plans, pulls and
+//! checks that change like any other. Where it would stop its own container, it starts the helper
+//! and ends its run. The helper makes an ordinary run of the same service, which replaces the daemon,
+//! verifies the new one, and rolls it back if it fails. It repeats that run until the probation is
+//! over, and then removes itself.
+//!
+//! The engine restarts the helper until then, so a host always has at least one of the two. There
+//! is never a second helper, because it has a fixed name.
+//!
+//! This file has the side of the daemon: it starts the helper, leaves the service to it, and clears
+//! away one that has failed. `duty` has the side of the helper.
+
+pub mod duty;
+
+use std::time::Duration;
+
+use crate::clients::{Clients, Urgency};
+use crate::config::{Config, Service};
+use crate::decide::timing::backoff;
+use crate::docker::engine::{ContainerId, State, create_helper, log_tail, remove_helper};
+use crate::problem::{HELPER_AT_WORK, HELPER_FAILED, Problem, Trouble};
+use crate::stacks::stack::own;
+use crate::state::StateDir;
+use crate::state::runs::running_change::RunningChange;
+use crate::state::self_update::backup::StateBackup;
+use crate::state::self_update::helper::{Haste, HelperRequest, log_path, store_log};
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::sys::container;
+use crate::wait::{LockWait, Resumable};
+
+/// The first argument of the helper's process. The configuration file and the service follow.
+pub(crate) const HELPER_FLAG: &str = "--helper-update-container";
+
+/// A helper that the engine has restarted this often is in a crash loop.
+const RESTARTS_MAX: u64 = 8;
+
+/// The lines of a helper's output that are kept.
+const LOG_LINES: usize = 2000;
+
+/// Starts the helper for some `work`, which is a hash. Returns the problem with which the run that
+/// asks has to end: a skip, or the failure of the helper.
+pub fn hand_over(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+    work: String,
+) -> Problem {
+    let (state, now) = (StateDir::at(&config.state_dir), clients.clock.now());
+    let haste = haste_of(clients.urgency);
+    let earlier = HelperRequest::stored(&state).filter(|it| it.work == work).unwrap_or_default();
+    let next_try = earlier.at + backoff::HELPER.after(earlier.tries);
+    if haste == Haste::None && (earlier.at..next_try).contains(&now) {
+        return match earlier.is_answered {
+            true => skip(
+                "two helpers have left this work undone, and the next one starts after a pause",
+            ),
+            false => failure(&state, "has not finished its work"),
+        };
+    }
+    let request = HelperRequest {
+        service: service.name.to_string(),
+        container: container::own().map(|own| format!("{}-helper", own.name)).unwrap_or_default(),
+        tries: earlier.tries.saturating_add(1),
+        at: now,
+        is_answered: false,
+        work,
+        haste,
+        ..earlier
+    };
+    match start(clients, config, &request) {
+        Ok(()) => at_work(&request),
+        Err(problem) => failure(&state, &format!("cannot start: {}", problem.message)),
+    }
+}
+
+fn haste_of(urgency: Urgency) -> Haste {
+    match urgency.asked_at {
+        _ if urgency.ignores_windows => Haste::Now,
+        Some(_) => Haste::Asked,
+        None => Haste::None,
+    }
+}
+
+fn start(clients: &Clients<'_>, config: &Config, request: &HelperRequest) -> Result<(), Problem> {
+    request.store(&StateDir::at(&config.state_dir))?;
+    let program = std::env::current_exe().unwrap_or_default();
+    let command =
+        [&program.to_string_lossy(), HELPER_FLAG, &config.path.to_string_lossy(), &request.service];
+    let (engine, own) =
+        (clients.engine()?, ContainerId(container::id().unwrap_or_default().into()));
+    create_helper(engine, &own, &request.container, &command.map(str::to_owned))?;
+    engine.start(&ContainerId(request.container.clone()))?;
+    log::info!("{}: the container {} takes this run over", request.service, request.container);
+    Ok(())
+}
+
+/// Skips a run of the service on which a helper works, and clears away a helper that no longer does.
+pub fn give_way(clients: &Clients<'_>, config: &Config, service: &Service) -> Result<(), Problem> {
+    let (state, name) = (StateDir::at(&config.state_dir), service.name.as_str());
+    let Some(request) = request_of_another(&state).filter(|it| it.service == name) else {
+        return Ok(());
+    };
+    let Some(helper) = clients.engine()?.inspect(&ContainerId(request.container.clone()))? else {
+        return Ok(());
+    };
+    let is_alive = helper.has_process() || helper.state == State::Restarting;
+    if is_alive && helper.restart_count < RESTARTS_MAX {
+        // A person's sync is passed on.
+        let haste = haste_of(clients.urgency);
+        if haste != Haste::None {
+            HelperRequest { haste, ..request.clone() }.store(&state)?;
+        }
+        return Err(at_work(&request));
+    }
+    // A run that is just starting the helper has this lock, and so has a helper in its run.
+    let _lock = state.lock(name)?;
+    match helper.state {
+        State::Removing => Err(at_work(&request)),
+        _ => remove(clients, config, &helper.id),
+    }
+}
+
+/// Ends the back-off, because a run of the service has found no work for a helper.
+pub fn forget(state: &StateDir, service: &str) -> Result<(), Problem> {
+    match request_of_another(state).filter(|request| request.service == service) {
+        Some(_) => HelperRequest::forget(state),
+        None => Ok(()),
+    }
+}
+
+/// Waits while the helper replaces or verifies renew's container. The old daemon thus begins no change
+/// that its stop would cut off, and the new one neither changes nor reports a stack before it is verified.
+pub fn await_verdict(clients: &Clients<'_>, config: &Config, wait: &mut LockWait) -> Resumable<()> {
+    let state = StateDir::at(&config.state_dir);
+    let Some((request, key)) = request_of_another(&state).zip(own::key()) else { return Ok(()) };
+    let change = RunningChange::of(&state, &request.service);
+    if change.is_some_and(|change| change.has_begun() && change.changing.contains(&key)) {
+        let patience =
+            config.service(&request.service).map_or(Duration::ZERO, Service::longest_wait);
+        wait.retry(patience, (clients.clock, &clients.cancel))?;
+    }
+    Ok(())
+}
+
+/// Returns true if a helper may have to bring an older version of renew back.
+pub(crate) fn may_roll_back(state: &StateDir) -> bool {
+    request_of_another(state).is_some()
+}
+
+/// The request for a helper, unless this process is on a host or is that helper.
+fn request_of_another(state: &StateDir) -> Option<HelperRequest> {
+    container::own().filter(|own| !own.is_helper).and_then(|_| HelperRequest::stored(state))
+}
+
+/// Saves the output of a helper, and removes it with its copy of the state.
+fn remove(clients: &Clients<'_>, config: &Config, helper: &ContainerId) -> Result<(), Problem> {
+    let (engine, slots) = (clients.engine()?, SlotDir::at(&config.state_dir));
+    let output = log_tail(engine, helper, LOG_LINES)?.unwrap_or_default().output;
+    if let Err(problem) = store_log(&slots.state, &output) {
+        log::warn!("{problem}");
+    }
+    StateBackup::discard(&slots);
+    Ok(remove_helper(engine, helper)?)
+}
+
+fn at_work(request: &HelperRequest) -> Problem {
+    skip(&format!("the container {} works on it", request.container))
+}
+
+/// The end of a run that leaves renew's own stack to the helper.
+pub fn skip(why: &str) -> Problem {
+    let message = format!("this is renew's own stack: {why}");
+    Problem::new(Trouble::Busy, HELPER_AT_WORK.cause(), message, "`renew wait` follows the change")
+}
+
+fn failure(state: &StateDir, how: &str) -> Problem {
+    let message = format!("the helper that updates renew's container {how}");
+    let resolution =
+        format!("read {}; `renew sync` tries again at once", log_path(state).display());
+    Problem::engine(HELPER_FAILED.cause(), message, resolution)
+}

@@ -1,0 +1,160 @@
+//! The side of the helper: how long it has to stay, when it makes another run, and how it keeps the
+//! state readable for the old version.
+//!
+//! The helper has the image of the old version. So a state file that the helper cannot read any more
+//! would be lost to a rollback. It keeps a copy of the state, as the trial of a self-update does. Such
+//! a file fails the new version, and is the only kind that goes back with it.
+
+use chrono::{DateTime, Utc};
+
+use crate::clients::Clients;
+use crate::config::Config;
+use crate::decide::plan::ServiceKey;
+use crate::docker::engine::{ContainerId, HealthStatus, Inspected, State};
+use crate::problem::Problem;
+use crate::stacks::stack::own;
+use crate::state::repository::commits;
+use crate::state::self_update::backup::StateBackup;
+use crate::state::self_update::helper::{Haste, HelperRequest};
+use crate::state::self_update::slot_dir::SlotDir;
+use crate::state::{Quarantine, Record, StateDir};
+use crate::sys::container;
+
+/// The work of the helper in which this process runs.
+pub(crate) struct Duty<'a> {
+    clients: &'a Clients<'a>,
+    config: &'a Config,
+    service: &'a str,
+    /// renew's own compose service.
+    key: ServiceKey,
+    state: StateDir,
+}
+
+/// All that calls for another run when it changes: renew's containers, the record, the commit, and a
+/// person's request.
+#[derive(PartialEq)]
+pub(crate) struct Glance {
+    containers: Vec<(ContainerId, State, u64, Option<HealthStatus>)>,
+    written: Option<DateTime<Utc>>,
+    commit: Option<(String, String)>,
+    haste: Haste,
+}
+
+impl<'a> Duty<'a> {
+    /// Returns `None` outside a helper.
+    pub fn of(clients: &'a Clients<'a>, config: &'a Config, service: &'a str) -> Option<Duty<'a>> {
+        let key = own::key().filter(|_| container::is_helper())?;
+        Some(Duty { clients, config, service, key, state: StateDir::at(&config.state_dir) })
+    }
+
+    pub fn haste(&self) -> Haste {
+        HelperRequest::stored(&self.state).map(|request| request.haste).unwrap_or_default()
+    }
+
+    /// Inspects the containers of renew's own compose service.
+    pub fn containers(&self) -> Result<Vec<Inspected>, Problem> {
+        let (engine, mut found) = (self.clients.engine()?, Vec::new());
+        for container in engine.containers(&self.key.project)? {
+            if container.belongs_to(&self.key) {
+                found.extend(engine.inspect(&container.id)?);
+            }
+        }
+        Ok(found)
+    }
+
+    pub fn glance(&self) -> Result<Glance, Problem> {
+        let containers = self.containers()?.into_iter();
+        Ok(Glance {
+            containers: containers
+                .map(|it| (it.id, it.state, it.restart_count, it.health))
+                .collect(),
+            written: self.state.last_written(self.service),
+            commit: commits::head(&self.state),
+            haste: self.haste(),
+        })
+    }
+
+    /// Returns true while renew is in danger or on probation, unless somebody has stopped it.
+    pub fn is_needed(&self) -> Result<bool, Problem> {
+        let (record, containers) = (self.record()?, self.containers()?);
+        let is_unsafe = self.is_in_danger(&record, &containers) || self.is_on_probation(&record);
+        Ok(is_unsafe && !self.is_stopped_by_person(&record, &containers))
+    }
+
+    /// Returns true if renew does not work, or its change or rollback is unfinished.
+    fn is_in_danger(&self, record: &Record, containers: &[Inspected]) -> bool {
+        let released = record.service(&self.key).map(|it| &it.containers);
+        let has_failed = record.last_quarantine(&self.key).is_some_and(Quarantine::holds);
+        let is_good = |it: &Inspected| {
+            let awaits_rollback = has_failed && released.is_some_and(|ids| !ids.contains(&it.id.0));
+            it.state == State::Running && !it.is_unhealthy() && !awaits_rollback
+        };
+        !containers.iter().any(is_good) || record.attempt(&self.key).is_some_and(|it| !it.ended)
+    }
+
+    pub fn is_on_probation(&self, record: &Record) -> bool {
+        let probation = record.probation.as_ref().filter(|it| self.clients.clock.now() < it.until);
+        probation.is_some_and(|it| it.keys().any(|key| key == self.key))
+    }
+
+    /// Returns true if the helper has to act even in a pause, since the host could lose renew.
+    pub fn overrules_pause(&self) -> Result<bool, Problem> {
+        Ok(self.is_in_danger(&self.record()?, &self.containers()?))
+    }
+
+    /// Returns true if somebody has stopped or removed renew's container. Its restart policy follows every
+    /// other exit, so only a change that was cut off looks the same. That has stored its attempt, with
+    /// the containers that it replaces.
+    pub fn is_stopped_by_person(&self, record: &Record, containers: &[Inspected]) -> bool {
+        let is_stopped = |it: &Inspected| it.state == State::Exited && it.error.is_empty();
+        let is_being_replaced = record
+            .attempt(&self.key)
+            .is_some_and(|attempt| containers.iter().all(|it| attempt.before.contains(&it.id.0)));
+        containers.iter().all(is_stopped) && !is_being_replaced
+    }
+
+    /// Reads the record of the service, from the copy if the new version has made it unreadable.
+    pub fn record(&self) -> Result<Record, Problem> {
+        self.state.record(self.service).or_else(|_| {
+            let slots = SlotDir::at(&self.config.state_dir);
+            StateBackup::of(&slots, [&self.service.to_owned()]).restore_unreadable()?;
+            self.state.record(self.service)
+        })
+    }
+
+    /// Brings the copy of the state up to date.
+    pub fn copy_state(&self) -> Result<(), Problem> {
+        self.with_copy(|copy| copy.refresh())
+    }
+
+    /// Says which state file the old version cannot read any more.
+    pub fn unreadable_state(&self) -> Option<String> {
+        let (name, file) = (&self.key.service, self.with_copy(|copy| copy.find_unreadable())?);
+        Some(format!("{name} has written {file} so that the version before cannot read it"))
+    }
+
+    /// Puts those files back.
+    pub fn restore_state(&self) -> Result<(), Problem> {
+        self.with_copy(|copy| copy.restore_unreadable())
+    }
+
+    fn with_copy<T>(&self, work: impl FnOnce(StateBackup<'_>) -> T) -> T {
+        let slots = SlotDir::at(&self.config.state_dir);
+        let services = Vec::from_iter(self.config.here().map(|service| service.name.to_string()));
+        work(StateBackup::of(&slots, &services))
+    }
+
+    /// Notes that a run has taken place, which has used up its `haste`.
+    pub fn answer(&self, haste: Haste) -> Result<(), Problem> {
+        let Some(request) = HelperRequest::stored(&self.state) else { return Ok(()) };
+        let haste = if request.haste == haste { Haste::None } else { request.haste };
+        let answered = HelperRequest { is_answered: true, haste, ..request.clone() };
+        if answered == request { Ok(()) } else { answered.store(&self.state) }
+    }
+
+    /// Removes the helper, which ends this process.
+    pub fn leave(&self) -> Result<(), Problem> {
+        let helper = ContainerId(container::id().unwrap_or_default().to_owned());
+        super::remove(self.clients, self.config, &helper)
+    }
+}
