@@ -134,9 +134,10 @@ pub fn forget(state: &StateDir, service: &str) -> Result<(), Problem> {
 /// that its stop would cut off, and the new one neither changes nor reports a stack before it is verified.
 pub fn await_verdict(clients: &Clients<'_>, config: &Config, wait: &mut LockWait) -> Resumable<()> {
     let state = StateDir::at(&config.state_dir);
-    let Some((request, key)) = request_of_another(&state).zip(own::key()) else { return Ok(()) };
-    let change = RunningChange::of(&state, &request.service);
-    if change.is_some_and(|change| change.has_begun() && change.changing.contains(&key)) {
+    let Some(request) = request_of_another(&state) else { return Ok(()) };
+    let change = RunningChange::of(&state, &request.service).filter(RunningChange::has_begun);
+    // A daemon that cannot reach the engine does not know its compose service.
+    if change.is_some_and(|change| own::key().is_none_or(|key| change.changing.contains(&key))) {
         let patience =
             config.service(&request.service).map_or(Duration::ZERO, Service::longest_wait);
         wait.retry(patience, (clients.clock, &clients.cancel))?;
@@ -151,7 +152,7 @@ pub(crate) fn may_roll_back(state: &StateDir) -> bool {
 
 /// The request for a helper, unless this process is on a host or is that helper.
 fn request_of_another(state: &StateDir) -> Option<HelperRequest> {
-    container::own().filter(|own| !own.is_helper).and_then(|_| HelperRequest::stored(state))
+    (container::is_inside() && !container::is_helper()).then(|| HelperRequest::stored(state))?
 }
 
 /// Saves the output of a helper, and removes it with its copy of the state.

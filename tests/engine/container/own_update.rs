@@ -16,6 +16,7 @@ fn begin_probation(own: &OwnStack, version: &str) {
     own.commit(version, "");
     own.hand_over();
     own.renew("wait").expect(0);
+    own.await_idle();
     assert!(own.has_helper() && own.version() == version);
 }
 
@@ -65,12 +66,13 @@ fn a_moved_tag_is_deployed_while_the_remote_is_down_for_everybody() {
 #[test]
 fn the_helper_stays_for_the_probation_and_holds_up_no_other_stack() {
     let Some(own) = OwnStack::open("30m") else { return };
+    let rights = "{{.HostConfig.Binds}} {{.HostConfig.CapAdd}} {{.HostConfig.Privileged}}";
+    let of_daemon = own.own(rights);
     own.commit("2", "entrypoint: [sh, -c, '[ ! -e /broken ] && exec renew run']");
     own.hand_over();
     own.renew("wait").expect(0);
-    let rights = "{{.HostConfig.Binds}} {{.HostConfig.CapAdd}} {{.HostConfig.Privileged}}";
     let of_helper = own.types(&format!("docker inspect --format '{rights}' $NAME-helper")).stdout;
-    assert_eq!(of_helper.trim().len(), own.own(rights).len());
+    assert_eq!(of_helper.trim(), of_daemon);
     // Neither container keeps a snapshot from being taken or restored.
     own.push("bad");
     own.sync().expect(2);
