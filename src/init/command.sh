@@ -36,7 +36,7 @@ if [ "$1" = wait ] && grep -qs '"own_stack" *: *true' "$folder/renew.json"; then
             --volumes-from "$like" --user "$(ask '{{.Config.User}}' "$like")" --workdir "$folder" \
             --env-file /dev/fd/3 --env RENEW_COMMAND=$typed --label com.docker.compose.oneoff=True \
             --label com.docker.compose.project="$container" --label com.docker.compose.service="$service" \
-            --entrypoint renew "$image" "$@" 3<<END
+            --label com.docker.compose.container-number=1 --entrypoint renew "$image" "$@" 3<<END
 $(ask '{{range .Config.Env}}{{println .}}{{end}}' "$like" | grep '^[A-Za-z_][A-Za-z0-9_]*=')
 END
     done
