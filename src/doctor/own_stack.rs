@@ -9,6 +9,7 @@ use crate::stacks::stack::own;
 use crate::state::StateDir;
 use crate::sys::container::{self, OwnContainer};
 use crate::sys::disk::fs::real;
+use crate::text::sanitize::shell_word;
 
 /// Warns of everything that keeps a helper from updating renew's container. Says nothing without the setting.
 pub(super) fn check(host: Host<'_>) -> Vec<Finding> {
@@ -52,10 +53,12 @@ fn find_missing(config: &Config, own: &OwnContainer) -> Vec<(String, String)> {
         missing.push((format!("on_failure of {name} is \"keep\""), "let it roll back".to_owned()));
     }
     let is_in_clone = |file: &String| real(Path::new(file)).starts_with(real(&config.repo.dir));
-    if let Some(file) = origin.files.first().filter(|file| !is_in_clone(file)) {
+    if let Some(file) = origin.files.first().filter(|file| !is_in_clone(file))
+        && let Some(in_git) = service.stacks.iter().find_map(|files| files.first())
+    {
+        let in_git = config.repo.dir.join(in_git);
         let why = format!("renew's container was made from {file}, outside the clone");
-        missing
-            .push((why, "run `docker compose up -d` once in its folder of the clone".to_owned()));
+        missing.push((why, format!("run `docker compose -f {} up -d` once", shell_word(in_git))));
     }
     missing
 }

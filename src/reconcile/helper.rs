@@ -47,6 +47,12 @@ pub fn hand_over(
     service: &Service,
     work: String,
 ) -> Problem {
+    // This is a container for one command, so somebody has stopped the daemon.
+    if let Some(own) = container::own().filter(|own| !own.runs_daemon) {
+        let start = own.compose.as_ref().map(|it| it.command("start")).unwrap_or_default();
+        let problem = skip("nothing changes it while its daemon is stopped");
+        return problem.with_resolution(format!("`{start}` starts the daemon"));
+    }
     let (state, now) = (StateDir::at(&config.state_dir), clients.clock.now());
     let haste = haste_of(clients.urgency);
     let earlier = HelperRequest::stored(&state).filter(|it| it.work == work).unwrap_or_default();
@@ -141,6 +147,10 @@ pub fn await_verdict(clients: &Clients<'_>, config: &Config, wait: &mut LockWait
         let patience =
             config.service(&request.service).map_or(Duration::ZERO, Service::longest_wait);
         wait.retry(patience, (clients.clock, &clients.cancel))?;
+        // The helper stops this daemon, which must not make the run after all.
+        if clients.cancel.is_set() {
+            return Err(Problem::interrupted().into());
+        }
     }
     Ok(())
 }

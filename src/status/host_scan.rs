@@ -81,7 +81,9 @@ impl<'c> HostScan<'c> {
         self.add(Kind::Pass, of_pass.map(|problem| Attention::from_stored(None, problem)));
         self.status.pushed = self.readable(PushStatus::read(self.config, state)).flatten();
         let slots = SlotDir::at(&self.config.state_dir);
+        // In a container that folder only has the helper's copy of the state.
         if slots.path.exists()
+            && !crate::sys::container::is_inside()
             && let Some((status, conditions)) = self.readable(UpdateStatus::read(&slots))
         {
             self.status.self_update = Some(status);

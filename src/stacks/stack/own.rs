@@ -23,7 +23,7 @@ pub fn key() -> Option<ServiceKey> {
 /// has begun goes on even if the setting is switched off.
 pub fn has_helper(service: &Service) -> bool {
     container::own().is_some_and(|own| {
-        (own.is_helper || service.host_settings.updates_own_stack && own.runs_daemon)
+        (own.is_helper || service.host_settings.updates_own_stack)
             && obstacles_of_container(own).is_empty()
             && obstacle_of_service(service).is_none()
     })
@@ -74,7 +74,7 @@ pub fn loss(stacks: &[Stack]) -> Option<String> {
     let restart = definition["restart"].as_str();
     if replicas != 1 {
         Some(format!("scales {} to {replicas}", key.service))
-    } else if name != own.name {
+    } else if name != own.name && own.lifetime != Lifetime::OneCommand {
         Some(format!("renames the container {} to {name}", own.name))
     } else if !matches!(restart, Some("always" | "unless-stopped")) {
         Some(format!("takes `restart: unless-stopped` from {}", key.service))
@@ -102,9 +102,9 @@ pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Proble
     let index = stacks.list.iter().position(|stack| is_observed(service, stack))?;
     let mut message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
-    if service.host_settings.updates_own_stack {
-        // Without an obstacle this is a container for one command, and the daemon updates the stack.
-        let obstacle = obstacle(own, service, &stacks.list[index])?;
+    if service.host_settings.updates_own_stack
+        && let Some(obstacle) = obstacle(own, service, &stacks.list[index])
+    {
         message += &format!("; self_update.own_stack has no effect, because {obstacle}");
     }
     // Suggest a command only if compose made renew's container and the stack is still in git.

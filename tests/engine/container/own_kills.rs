@@ -81,9 +81,7 @@ fn strike_at(own: &OwnStack, step: &str, victim: Victim) {
     own.types(&format!("kill {}", events.id()));
     let kill = |name: &str| {
         let pid = format!("$(docker inspect --format '{{{{.State.Pid}}}}' {name})");
-        own.types(&format!(
-            "pid={pid}; [ $pid = 0 ] || {{ pkill -KILL -P $pid; kill -KILL $pid; }}"
-        ));
+        own.types(&format!("pid={pid}; [ $pid = 0 ] || kill -KILL $pid"));
     };
     match victim {
         Victim::Helper => kill("$NAME-helper"),

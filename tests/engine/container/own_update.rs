@@ -33,7 +33,11 @@ fn a_version_that_stays_up_but_could_not_deploy_is_undone() {
         .replace("healthcheck: {", "entrypoint: [sleep, 1d]\n    healthcheck: { disable: true } #");
     let state = own.fill("    volumes:\n      - ROOT/renew/empty:ROOT/renew/.renew\n");
     for (version, file, words) in [
-        ("no engine", without("docker.sock"), "could not deploy"),
+        (
+            "no engine",
+            without("docker.sock").replace("- /var/lib/docker/", "#"),
+            "could not deploy",
+        ),
         ("no remote", without("remote.git"), "could not deploy"),
         ("no state", own.file.replace("    volumes:\n", &state), "could not deploy"),
         ("hangs", hangs, "`renew health` fails"),
@@ -82,7 +86,7 @@ fn the_helper_stays_for_the_probation_and_holds_up_no_other_stack() {
     own.notices();
     let shop = own.shop_life();
 
-    own.types("docker exec $NAME touch /broken; pkill -KILL -P $(docker inspect --format '{{.State.Pid}}' $NAME)");
+    own.types("docker exec $NAME touch /broken; kill -KILL $(docker inspect --format '{{.State.Pid}}' $NAME)");
     own.await_rest();
     own.renew("resume renew");
     own.is_undone_to("1");
@@ -199,6 +203,7 @@ fn a_change_that_is_under_way_ends_first_and_a_stop_by_a_person_is_respected() {
 
     own.types("docker stop $NAME").expect(0);
     wait_for("the end of the helper", 600, || (!own.has_helper()).then_some(()));
+    own.renew("sync renew").expect(0).shows(&["daemon is stopped"]);
     assert_eq!(own.own("{{.State.Status}} {{.Config.Labels.version}}"), "exited 2");
 }
 

@@ -5,7 +5,9 @@
 //! the helper it prepares the stop of the daemon.
 
 use super::blocked;
+use crate::clients::tracker::Doing;
 use crate::config::Service;
+use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
@@ -106,6 +108,7 @@ fn prepare(
         return Ok(duty.restore_state()?);
     }
     if RunningChange::all(&cx.state).iter().any(|(service, _)| service != scope.name()) {
+        cx.clients.show(Doing::new(Phase::Checking, "that the changes of other stacks have ended"));
         let patience = cx.config.here().map(Service::longest_wait).max().unwrap_or_default();
         wait.retry(patience, (cx.clients.clock, &cx.clients.cancel))?;
     }
