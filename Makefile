@@ -179,7 +179,7 @@ image:
 book:
 	scripts/book
 
-## Draws the pictures of the README, as root: the demo and the status page.
+## Draws the pictures of the manual and the README, as root: the demo and the status page.
 picture: picture-page
 	scripts/demo 2>&1 | scripts/picture
 

@@ -120,6 +120,8 @@ make_deb() {
     gzip -9n <"$work/third-party" >"$docs/third-party.gz"
     # Debian has its own forms of these two.
     rm "$docs/CHANGELOG.md" "$docs/LICENSE"
+    find "$docs" -name '*.md' -exec sed -i -E -e 's,\]\(((\.\./)*)CHANGELOG\.md\),](\1changelog.gz),g' \
+        -e 's,\]\(((\.\./)*)LICENSE\),](\1copyright),g' {} +
     awk -v maintainer="$maintainer" -v built="$(date -R -d "@$SOURCE_DATE_EPOCH")" \
         -f packaging/debian/changelog.awk CHANGELOG.md | gzip -9n >"$docs/changelog.gz"
     copyright >"$docs/copyright"

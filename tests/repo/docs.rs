@@ -351,3 +351,21 @@ fn every_cited_source_or_test_file_exists() {
     assert!(missing.is_empty(), "{missing:#?}");
     assert!(cited >= 100, "only {cited} files were found");
 }
+
+#[test]
+fn the_installed_manual_has_every_file_that_it_links_to() {
+    let to = tempfile::tempdir().expect("a folder");
+    let mut place = Command::new(root().join("packaging/place"));
+    place.args([env!("CARGO_BIN_EXE_renew"), "/usr"]).arg(to.path());
+    let placed = place.output().expect("a shell");
+    assert!(placed.status.success(), "{placed:?}");
+    for page in pages() {
+        let name = page.strip_prefix(root()).expect("a page of the repository");
+        let page = to.path().join("usr/share/doc/renew").join(name);
+        let Ok(text) = fs::read_to_string(&page) else { continue };
+        for target in text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next()) {
+            let is_there = page.with_file_name(target).exists();
+            assert!(is_there || target.starts_with("https://"), "{}: {target}", name.display());
+        }
+    }
+}

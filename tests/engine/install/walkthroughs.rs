@@ -13,6 +13,7 @@ const NOT_YET: &str = "[Unit]\nConditionPathExists=/nowhere\n";
 const SUPPLY: &str = r#"
 mkdir "$1/source"
 cp -r docs packaging tests/walkthroughs ./*.md ./*.json "$1/source"
+cp -r --parents LICENSE deny.toml tests/README.md .github/workflows "$1/source"
 cp "$2" "$1/renew"
 cp "$3" "$1/compose"
 "#;

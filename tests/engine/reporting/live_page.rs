@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::shop_and_blog::{crash, in_verification, pass, push, running};
+use super::shop_and_blog::{crash, in_verification, pass, push, push_file, running, stack};
 use super::status_page::browse;
 use crate::support::http::ask;
 use crate::support::{Sandbox, wait_for};
@@ -104,17 +104,35 @@ fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
 
 /// `make picture` takes the picture of the README from here.
 #[test]
-fn a_deployment_shows_beside_an_earlier_failure() {
-    let Some(sandbox) = running(json!({})) else { return };
-    for name in ["proxy", "wiki"] {
+fn a_deployment_shows_beside_a_failure() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.config(json!([{ "discover": "*", "verify": { "timeout": "10m" } }]));
+    crate::fixtures::shell(&sandbox, "mkdir verdicts");
+    let tagged = |name: &str, version, tag: &str| {
+        sandbox.publish(&format!("{name}:{tag}"));
+        let mut file = stack(name, version);
+        file["services"][name]["image"] = format!("IMAGES/{name}:{tag}").into();
+        file
+    };
+    let first = [
+        ("gitea", "1.24.6"),
+        ("jellyfin", "10.10.7"),
+        ("shop", "2.3.0"),
+        ("traefik", "3.5.3"),
+        ("wiki", "1.43.3"),
+    ];
+    for (name, tag) in first {
         pass(&sandbox, name, 1);
-        push(&sandbox, name, 1);
+        push_file(&sandbox, name, &tagged(name, 1, tag));
     }
     sandbox.renew(["sync"]).expect(0);
     crash(&sandbox, "wiki", 2);
-    push(&sandbox, "wiki", 2);
-    sandbox.renew(["sync"]).expect(2);
-    push(&sandbox, "shop", 2);
+    let (shop, wiki) = (tagged("shop", 2, "2.4.0"), tagged("wiki", 2, "1.44.0"));
+    sandbox.commit(
+        &[("shop/compose.yaml", &shop.to_string()), ("wiki/compose.yaml", &wiki.to_string())],
+        "Update the shop and the wiki",
+    );
+    sandbox.renew(["sync", "wiki"]).expect(2);
     let (_daemon, address) = sandbox.start_listening();
     sandbox.control("POST /services/shop/sync", "");
     in_verification(&sandbox);
@@ -123,8 +141,9 @@ fn a_deployment_shows_beside_an_earlier_failure() {
         address,
         "mixed",
         &[
-            "service-blog",
+            "service-gitea",
             ">matches<",
+            "gitea 1.24.6",
             ">starting<",
             "verifying shop",
             "service-wiki",

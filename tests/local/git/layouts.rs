@@ -167,8 +167,10 @@ fn a_part_of_compose_file_that_another_service_lists_is_still_missing() {
 fn the_variables_of_doco_cd_are_named_from_any_folder() {
     let doco = "name: a\nexternal_secrets:\n  PORT: op://v/a/port\n---\nname: b\nenvironment: {LEVEL: debug}\n";
     let world = repository(&["nas/a", "nas/b"], &[("nas/.doco-cd.yaml", doco)]);
-    init(&world, &[])
-        .has(json!([{ "discover": "nas/*" }]), &["supplied LEVEL, PORT", "env_command"]);
+    init(&world, &[]).has(
+        json!([{ "discover": "nas/*" }]),
+        &["supplied LEVEL, PORT", "env_command", "Name the secrets in git"],
+    );
 }
 
 #[test]

@@ -52,6 +52,9 @@ pub fn may_be_held(
 /// paths inside containers, and answers with an empty list (containers/podman, commit e479644177).
 /// So all containers are listed on podman, and also if there is no earlier list.
 ///
+/// The earlier list may be 30 seconds old. So on docker, a container that reaches the folder through
+/// a symbolic link may go unseen in its first 30 seconds.
+///
 /// # Errors
 /// Fails if the engine does not answer.
 pub(in crate::reconcile::preflight) fn mounting(
