@@ -79,6 +79,10 @@ fn databases(
 ) -> Result<BTreeSet<String>, EngineError> {
     let mut paths = written_paths(engine, &container.id, limit)?;
     paths.retain(|path| !is_scratch(Path::new(path)));
+    // The engine lists the mount point of a single file as written.
+    paths.retain(|path| {
+        !container.mounts.iter().any(|it| Path::new(path).starts_with(&it.destination))
+    });
     let mut found = BTreeSet::new();
     for (program, mark) in MARKS {
         let folders = paths.iter().filter_map(|path| path.strip_suffix(mark));

@@ -20,8 +20,9 @@ use serde_json::json;
 
 use super::client::Engine;
 use super::error::EngineError;
-use super::types::{Container, ContainerId, ImageId, Inspected, State};
+use super::types::{Container, ContainerId, HealthStatus, ImageId, Inspected, State};
 use super::wire;
+use crate::problem::foreign::engine::{StatusText, as_healthy, as_starting};
 use crate::sys::container::{self, HELPER};
 use crate::sys::net::http::{Method, escape};
 use crate::sys::net::ports::Port;
@@ -87,7 +88,7 @@ impl Engine {
         let is_marked =
             |one: &wire::Listed| [HOOK, HELPER].iter().any(|it| one.labels.contains_key(*it));
         let lasting = listed.into_iter().filter(|one| !is_one_off(&one.labels) && !is_marked(one));
-        Ok(lasting.map(Container::from).collect())
+        self.without_false_alarms(lasting.map(Container::from).collect())
     }
 
     /// All containers of the host, of any kind, running or not.
@@ -111,7 +112,7 @@ impl Engine {
     /// See [`EngineError`].
     pub fn running_containers(&self) -> Result<Vec<Container>, EngineError> {
         let listed: Vec<wire::Listed> = self.read("/containers/json")?;
-        self.with_ports(listed.into_iter().map(Container::from).collect())
+        self.completed(listed.into_iter().map(Container::from).collect())
     }
 
     /// The running containers that may publish one of these ports. On a host with many containers, that is
@@ -129,7 +130,7 @@ impl Engine {
                 listed => found.extend(listed?.into_iter().map(Container::from)),
             }
         }
-        self.with_ports(found)
+        self.completed(found)
     }
 
     /// The containers of any kind, running or not, that mount one of these volumes or paths of the host.
@@ -149,12 +150,27 @@ impl Engine {
     }
 
     /// Fills in the ports of restarting containers. A listing omits them, but they will be bound
-    /// again in a moment and so are not free.
-    fn with_ports(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
+    /// again in a moment and so are not free. Also corrects the health of a container that was frozen.
+    fn completed(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
         for container in listed.iter_mut().filter(|container| container.state == State::Restarting)
         {
             container.ports =
                 self.inspect(&container.id)?.map(|seen| seen.ports).unwrap_or_default();
+        }
+        self.without_false_alarms(listed)
+    }
+
+    /// Only an inspection tells a container whose check fails from one that was merely frozen.
+    fn without_false_alarms(
+        &self,
+        mut listed: Vec<Container>,
+    ) -> Result<Vec<Container>, EngineError> {
+        for container in listed.iter_mut().filter(|it| StatusText::Unhealthy.is_in(&it.status)) {
+            match self.inspect(&container.id)?.and_then(|seen| seen.health) {
+                Some(HealthStatus::Healthy) => container.status = as_healthy(&container.status),
+                Some(HealthStatus::Starting) => container.status = as_starting(&container.status),
+                Some(HealthStatus::Unhealthy | HealthStatus::Unknown(_)) | None => {}
+            }
         }
         Ok(listed)
     }
@@ -170,7 +186,7 @@ impl Engine {
         let mut containers: Vec<Container> =
             listed.into_iter().filter(|one| is_wanted(&one.labels)).map(Container::from).collect();
         containers.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
-        self.with_ports(containers)
+        self.completed(containers)
     }
 
     /// Inspects a container by id or name. Returns `None` if it does not exist.

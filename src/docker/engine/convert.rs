@@ -121,6 +121,9 @@ fn own_name(names: &[String]) -> String {
 impl From<Inspected> for types::Inspected {
     fn from(raw: Inspected) -> types::Inspected {
         let probes = raw.state.health.iter().flat_map(|health| &health.log);
+        let has_process = ["running", "paused"].contains(&raw.state.status.as_str());
+        let thawed =
+            raw.state.health.as_ref().filter(|_| has_process).and_then(Health::before_freeze);
         let aliases = raw.network_settings.networks.values().flat_map(|end| end.aliases.clone());
         let tcp_port = |port: &String| port.strip_suffix("/tcp")?.parse().ok();
         types::Inspected {
@@ -148,7 +151,7 @@ impl From<Inspected> for types::Inspected {
             started_at: time(&raw.state.started_at),
             finished_at: time(&raw.state.finished_at),
             restart_count: raw.restart_count,
-            health: raw.state.health.and_then(Health::known),
+            health: thawed.or(raw.state.health.and_then(Health::known)),
             healthcheck: raw.config.healthcheck.known(),
             restart_policy: raw.host_config.restart_policy.into(),
             env: types::Environment(raw.config.env),
@@ -235,6 +238,15 @@ impl From<&str> for types::State {
 }
 
 impl Health {
+    /// The engine calls a container unhealthy from `docker pause` until its next check (moby,
+    /// `CloseMonitorChannel`). Returns what its checks say in that case.
+    fn before_freeze(&self) -> Option<types::HealthStatus> {
+        let has_passed = self.log.last().is_some_and(|probe| probe.exit_code == 0);
+        let health =
+            if has_passed { types::HealthStatus::Healthy } else { types::HealthStatus::Starting };
+        (self.status == "unhealthy" && self.failing_streak == 0).then_some(health)
+    }
+
     fn known(self) -> Option<types::HealthStatus> {
         Some(match self.status.as_str() {
             "" | "none" => return None,

@@ -49,6 +49,28 @@ pub(crate) fn shows_health(status: &str) -> bool {
     status.contains("(healthy)")
 }
 
+/// The `status` of an unhealthy container as it would be if its check passed.
+pub(crate) fn as_healthy(status: &str) -> String {
+    status.replace("(unhealthy)", "(healthy)")
+}
+
+/// The same if its check had no result yet.
+pub(crate) fn as_starting(status: &str) -> String {
+    status.replace("(unhealthy)", "(health: starting)")
+}
+
+/// Returns true if the `output` of a health check comes from the runtime or a shell that cannot find its
+/// program. A web server's "404 page not found" does not count.
+pub(crate) fn lacks_program(output: &str) -> bool {
+    output.lines().map(str::trim_end).any(|line| {
+        let is_of_shell = line.split(':').next().is_some_and(|first| first.ends_with("sh"));
+        let is_of_runtime = line.contains("OCI runtime") || line.starts_with("crun: ");
+        let is_absent = line.to_lowercase().contains("no such file or directory");
+        is_of_shell && (line.ends_with(": not found") || line.ends_with(": command not found"))
+            || is_of_runtime && (line.contains("not found in $PATH") || is_absent)
+    })
+}
+
 /// Returns true if the `status` of a container states that it has exited with 0.
 pub(crate) fn shows_success(status: &str) -> bool {
     status.starts_with("Exited (0)")
@@ -63,4 +85,29 @@ pub fn taken_name(message: &str) -> Option<&str> {
 /// Returns true if a container did not start because its network was removed.
 pub fn is_network_gone(message: &str) -> bool {
     message.contains("network") && message.contains("not found")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_missing_program_is_told_from_a_missing_page() {
+        for (output, expected) in [
+            ("/bin/sh: 1: curl: not found\n", true),
+            ("sh: curl: not found", true),
+            ("/bin/bash: line 1: mysqladmin: command not found", true),
+            (
+                r#"OCI runtime exec failed: exec: "curl": executable file not found in $PATH: unknown"#,
+                true,
+            ),
+            (
+                r#"OCI runtime exec failed: exec: "/check": stat /check: no such file or directory"#,
+                true,
+            ),
+            ("404 page not found", false),
+            ("error: not found", false),
+            ("cat: /ready: No such file or directory", false),
+        ] {
+            assert_eq!(super::lacks_program(output), expected, "{output}");
+        }
+    }
 }
