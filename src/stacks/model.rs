@@ -107,6 +107,11 @@ impl<'m> Model<'m> {
         self.0["services"].get(name)
     }
 
+    /// The names under the top-level `jobs`. Compose labels the container of a job like that of a service.
+    pub fn jobs(&self) -> impl Iterator<Item = &'m String> + use<'m> {
+        self.0["jobs"].as_object().into_iter().flat_map(|jobs| jobs.keys())
+    }
+
     /// The top-level definition of a network, volume, config or secret.
     pub fn top(&self, section: &str, name: &str) -> &'m Value {
         &self.0[section][name]

@@ -201,7 +201,7 @@ causes! {
         PushSuperseded = "push_superseded" in Push: "Check `renew status` there, and push again.";
         /// The host has `"follow": "branch"`.
         PushOff = "push_off" in Push: "Push to its branch instead.";
-        /// A setting lacks another that it needs, a placeholder is unknown, a command is one word with spaces, or `discover` misses a stack.
+        /// A setting lacks another that it needs, a placeholder is unknown, a command is one word with spaces, `discover` misses a stack, or a `build:` has no Dockerfile.
         NoEffect = "no_effect" in Warning: "Correct it, or remove it.";
         /// Compose by hand would [start a version that waits](rules/waiting.md) or has failed.
         StartsByHand = "starts_by_hand" in Warning: "Use `renew compose` until the wait has ended.";
@@ -227,8 +227,8 @@ causes! {
         SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
         UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
-        /// This compose [accepts a key and does not act on it](rules/refusals.md#keys-that-compose-ignores).
-        KeyIgnored = "key_ignored" in Warning: "Install a newer compose.";
+        /// This compose [accepts a key and does not act on it](rules/refusals.md#keys-that-compose-ignores), or the file has `jobs`.
+        KeyIgnored = "key_ignored" in Warning: "Install a newer compose. Start jobs from cron or a timer.";
         /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
         PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
         /// A compose service has neither a health check nor a declared port that it listens on, or [its check has never passed](rules/failures.md#a-check-that-has-never-passed).

@@ -68,9 +68,9 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
             inspect_mounts(compose_service, top);
         }
         desired.stacks.push(declared);
-        // This includes compose services of inactive profiles, whose containers are no orphans.
+        // This includes compose services of inactive profiles and jobs, whose containers are no orphans.
         let known = desired.known_services.entry(stack.project().to_owned()).or_default();
-        known.extend(stack.resolved.services.iter().cloned());
+        known.extend(stack.resolved.services.iter().chain(stack.model().jobs()).cloned());
     }
     desired
 }
