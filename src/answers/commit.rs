@@ -135,6 +135,9 @@ impl CommitAnswer {
         };
         let message = match (services, result) {
             ([], CommitResult::Success) => "this host has nothing to deploy".to_owned(),
+            ([one], CommitResult::Success) if one.all().iter().all(|it| it.key.is_none()) => {
+                format!("{} has no containers, as this commit declares", one.name)
+            }
             ([one], CommitResult::Success) => format!("{} runs this commit", one.name),
             ([_, _], CommitResult::Success) => "both services run this commit".to_owned(),
             (all, CommitResult::Success) => format!("all {} services run this commit", all.len()),

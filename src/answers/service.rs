@@ -328,7 +328,7 @@ impl ComposeAnswer<'_> {
 
     /// Explains the answer against git, if that needs it.
     pub fn detail(&self, service: &str) -> Option<String> {
-        const UNSEEN: &str = "runs another image or definition than was verified";
+        const UNSEEN: &str = "was recreated outside renew, and no run has verified it yet";
         if self.is_unseen {
             let wait = self.position.and_then(|it| self.explain(it, service));
             return Some(wait.map_or(UNSEEN.to_owned(), |wait| format!("{UNSEEN}, and {wait}")));

@@ -1,11 +1,15 @@
 //! The few words after the name of a service that say what happened, as a locked phone shows them.
 
 use super::line::EventName;
+use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Cause;
 use crate::state::StoredKey::Known;
 use crate::state::history::{HistoryEntry, PastAction};
+
+/// The title of the warning that compose by hand would start a version which waits.
+pub(super) const STARTS_BY_HAND: &str = "must not be started by hand for now";
 
 /// What a run has done, if it did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +30,8 @@ pub(crate) enum Deed {
     TakenDown,
     /// These run again.
     Healed(String),
+    /// These run git's version in place of one that a person had started. The command shows the `saved` edit.
+    UndidByHand { names: String, saved: Option<String> },
     /// A person's rollback or restore.
     WentBack { versions: Option<String>, with_data: bool, is_held: bool },
 }
@@ -34,7 +40,10 @@ pub(crate) enum Deed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Serving {
     OldVersion,
-    Unknown,
+    /// Containers run, and one of them fails its health check.
+    Unhealthy,
+    /// Containers run, and no run has verified them.
+    Unverified,
     /// These compose services are down, and others run.
     AllBut(String),
     Nothing,
@@ -93,6 +102,7 @@ impl Deed {
             Deed::Stopped(names) if names == service => "stopped a container".to_owned(),
             Deed::Healed(names) if names == service => "runs again".to_owned(),
             Deed::Reconfigured => "reconfigured".to_owned(),
+            Deed::UndidByHand { .. } => "lost a change made by hand".to_owned(),
             Deed::Started => "started".to_owned(),
             Deed::Added(names) => format!("started {names}"),
             Deed::Removed(names) => format!("removed {names}"),
@@ -110,13 +120,37 @@ impl Deed {
     }
 
     /// A sentence in place of the list of actions, where that would mislead.
-    pub(super) fn message(&self) -> Option<&'static str> {
-        match self {
+    pub(super) fn message(&self) -> Option<String> {
+        Some(match self {
             Deed::TakenDown => {
-                Some("it has left git, so its containers were removed; its volumes and data stay")
+                "it has left git, so its containers were removed; its volumes and data stay"
+                    .to_owned()
             }
             Deed::WentBack { is_held: true, .. } => {
-                Some("it is held on an earlier release, and does not follow git")
+                "it is held on an earlier release, and does not follow git".to_owned()
+            }
+            Deed::UndidByHand { names, .. } => {
+                format!(
+                    "renew has undone a change by hand to {names}, and git's version runs again"
+                )
+            }
+            _ => return None,
+        })
+    }
+
+    /// What a person may want to do next.
+    pub(super) fn advice(&self, service: &str) -> Option<String> {
+        match self {
+            Deed::WentBack { is_held: true, .. } => {
+                Some(format!("push a fix, and then run {}", NextCommand::Follow.command(service)))
+            }
+            Deed::UndidByHand { saved, .. } => {
+                let saved = String::from_iter(
+                    saved.iter().map(|it| format!("; `{it}` shows your saved edit")),
+                );
+                Some(format!(
+                    "commit the change, or run `renew pause {service}` before you make it by hand{saved}"
+                ))
             }
             _ => None,
         }
@@ -133,7 +167,8 @@ pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
     };
     Some(match serving {
         Serving::OldVersion => format!("{what}, the old version serves"),
-        Serving::Unknown => format!("{what}, and may be down"),
+        Serving::Unhealthy => format!("{what}, and is unhealthy"),
+        Serving::Unverified => format!("{what}, but its containers run"),
         Serving::Nothing => format!("{what}, and is down"),
         Serving::AllBut(names) => format!("{what}, with {names} down"),
         Serving::NotYet => what.to_owned(),
@@ -150,7 +185,17 @@ pub(super) fn of_host(cause: &Cause) -> Option<&'static str> {
 }
 
 /// Says in a clause what was done to a compose service, and why.
-pub(super) fn of_action(PastAction { compose_service, action, reason, .. }: &PastAction) -> String {
+pub(super) fn of_action(past: &PastAction) -> String {
+    let PastAction { compose_service, action, reason, image, .. } = past;
+    match (action, reason) {
+        (Known(Step::Remove), Known(Reason::Config)) => {
+            return format!("{compose_service} was scaled down, as git declares");
+        }
+        (Known(Step::Start), Known(Reason::Missing)) if image.before.is_none() => {
+            return format!("{compose_service} is new, and was started");
+        }
+        _ => {}
+    }
     let done = match action {
         Known(Step::Start) => "started".to_owned(),
         Known(Step::Recreate) => "recreated".to_owned(),
@@ -190,7 +235,9 @@ pub(super) fn of_change(result: Outcome, change: &HistoryEntry) -> String {
     }
     let actions = actions.join(", ");
     match result {
-        Outcome::Quarantined => format!("{actions}; a version that failed earlier stays out"),
+        Outcome::Quarantined => {
+            format!("{actions}; another change has failed earlier, and is still not deployed")
+        }
         Outcome::Deferred => format!("{actions}; another change still waits"),
         Outcome::Refused => format!("{actions}; another change is refused"),
         _ => format!("{result}: {actions}"),

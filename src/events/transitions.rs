@@ -99,7 +99,9 @@ impl<'a> News<'a> {
                 // People hear of this warning with the changes that wait.
                 let is_warning = Cause::from_key(reason) == Cause::StartsByHand;
                 let name = if is_warning { EventName::Deferred } else { EventName::Note };
-                self.add(name, service, message).reason = reason.to_owned();
+                let line = self.add(name, service, message);
+                line.reason = reason.to_owned();
+                line.title = is_warning.then(|| title::STARTS_BY_HAND.to_owned());
             }
             Event::Announcement { reason, message } => {
                 self.add(EventName::Changed, None, message).reason = reason.to_owned();
@@ -126,6 +128,11 @@ impl<'a> News<'a> {
         if run.problem.is_some() {
             self.set(concern, run.problem.as_ref());
         } else if !undecided {
+            // People get no notice of the recovery beside that of the change.
+            let ended = self.open.iter().find(|open| open.concern == concern);
+            if let Some((changed, ended)) = self.lines.first_mut().zip(ended) {
+                changed.msg += &format!("; that ends {}", in_words(ended));
+            }
             self.close(&concern, self.ending(&concern, run, deed));
         }
         if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
@@ -190,7 +197,7 @@ impl<'a> News<'a> {
     }
 
     fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {
-        let message = deed.and_then(Deed::message).map(str::to_owned);
+        let message = deed.and_then(Deed::message);
         let mut message = message.unwrap_or_else(|| title::of_change(run.result, change));
         for gap in run.details.iter().flat_map(|details| &details.unverified) {
             message = format!("{message}; {gap}");
@@ -199,10 +206,7 @@ impl<'a> News<'a> {
         // Nothing is known to work before the verdict.
         let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
         line.title = deed.map(|it| hide(&it.title(run.service)) + caveat);
-        if matches!(deed, Some(Deed::WentBack { is_held: true, .. })) {
-            line.resolution =
-                format!("push a fix, and then run {}", NextCommand::Follow.command(run.service));
-        }
+        line.resolution = deed.and_then(|it| it.advice(run.service)).unwrap_or_default();
     }
 
     /// The way in which a run without a problem ends that of a service.
@@ -392,8 +396,8 @@ impl<'a> News<'a> {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
-        let OpenProblem { topics, problem, instance, quiet, compose_services, .. } =
-            self.open.remove(index);
+        let ended = in_words(&self.open[index]);
+        let OpenProblem { topics, problem, instance, quiet, .. } = self.open.remove(index);
         // The end of a wait is the change itself, which has its own line.
         if matches!(concern, Concern::Pending(_)) {
             return;
@@ -402,11 +406,7 @@ impl<'a> News<'a> {
         let message = match (concern, ending.title()) {
             // The title names the service. The old error and its advice would read as news.
             (Concern::Service(_), title) => {
-                let names = Vec::from_iter(compose_services).join(", ");
-                let of = if names.is_empty() { "" } else { " of " };
-                let (lead, since) =
-                    (title.unwrap_or("recovered"), problem.since.format("%F %R UTC"));
-                format!("{lead}: the problem{of}{names} that began at {since} has ended")
+                format!("{}: {ended} has ended", title.unwrap_or("recovered"))
             }
             (Concern::Component(name), Some(_)) => format!("the {name} has room again"),
             (_, Some(title)) => format!("{title}; its last problem: {quoted}"),
@@ -434,6 +434,15 @@ impl<'a> News<'a> {
             ..EventLine::new(name, message, config, host, now)
         }
     }
+}
+
+/// Names the problem of a service without its old error.
+fn in_words(OpenProblem { compose_services, problem, event, .. }: &OpenProblem) -> String {
+    let what =
+        if event.as_deref() == Some(EventName::Refused.name()) { "refusal" } else { "problem" };
+    let names = Vec::from_iter(compose_services.iter().cloned()).join(", ");
+    let of = if names.is_empty() { "" } else { " of " };
+    format!("the {what}{of}{names} that began at {}", problem.since.format("%F %R UTC"))
 }
 
 /// Words a line for its reader. The words by which a problem is known stay as they are.

@@ -9,9 +9,9 @@ use std::time::Duration;
 use super::courier;
 use super::deliver::{PAUSES, Post, daemon_pauses};
 use super::preset::Notice;
-use super::select::{is_forge, is_wanted};
+use super::select::{is_forge, is_told_by, is_wanted};
 use crate::config::{Config, Notify, NotifyTarget};
-use crate::events::{self, Concern, Event, EventLine};
+use crate::events::{self, Concern, Event, EventLine, EventName};
 use crate::state::StateDir;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::lock::Lock;
@@ -31,6 +31,8 @@ pub struct Outbox {
     /// The queues that have a thread, by the position of their receiver in `notify`.
     queues: Mutex<BTreeMap<usize, Queue>>,
     emptied: Condvar,
+    /// The line that was posted last, if it tells of a change.
+    last_change: Mutex<Option<EventLine>>,
     clock: Arc<dyn Clock>,
     exec: SystemExec,
     owner: Owner,
@@ -76,6 +78,7 @@ impl Outbox {
         Arc::new(Outbox {
             owner,
             queues: Mutex::default(),
+            last_change: Mutex::default(),
             emptied: Condvar::new(),
             clock,
             exec: SystemExec::default(),
@@ -85,8 +88,11 @@ impl Outbox {
     /// Queues a line for the receivers that want it, and returns at once.
     pub fn post(self: &Arc<Self>, config: &Config, line: &EventLine) {
         let mut shared = None;
+        let change = line.is(EventName::Changed).then(|| line.clone());
+        let before = std::mem::replace(&mut *locked(&self.last_change), change);
         for (index, receiver) in config.notify.iter().enumerate() {
-            if is_wanted(receiver, line) {
+            let is_told = before.as_ref().is_some_and(|change| is_told_by(receiver, change, line));
+            if is_wanted(receiver, line) && !is_told {
                 let (receiver, line) = (receiver.clone(), line.clone());
                 let notice = Notice { receiver, line, config: config.path.clone() };
                 self.enqueue(
@@ -216,7 +222,11 @@ impl Outbox {
                     .any(|it| it.concern == Concern::Receiver(index)) => {}
             Err(_) if self.exec.cancel.is_set() => {}
             Err(miss) => {
-                self.report(config, index, Some(&format!("it is not up to date: {}", miss.why)))
+                let what = match is_forge(receiver) {
+                    true => "the forge did not take the status of a commit",
+                    false => "it did not take the present alerts",
+                };
+                self.report(config, index, Some(&format!("{what}: {}", miss.why)))
             }
         }
     }

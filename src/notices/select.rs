@@ -1,6 +1,6 @@
 //! Decides which receivers hear of an event.
 
-use crate::config::{Notify, NotifyKind, NotifyOn};
+use crate::config::{Notify, NotifyKind, NotifyOn, NotifyTarget};
 use crate::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
 
 /// Returns true if the receiver gets a notice of this line. A forge follows the state instead.
@@ -18,6 +18,20 @@ pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
         line.is(EventName::Recovered) && hears_problems && !heard_opening(receiver, line);
     let is_told = line.same_failure && is_for_people(receiver) && heard_opening(receiver, line);
     subscribes(receiver, line) && !ends_unheard && !is_told
+}
+
+/// Returns true if a person learns of a `recovery` from the notice of the `change` right before it. A
+/// command or a template may act on each event, and so gets both.
+pub(super) fn is_told_by(receiver: &Notify, change: &EventLine, recovery: &EventLine) -> bool {
+    let is_of_same_run = recovery.result.is_some()
+        && (&recovery.service, recovery.ts) == (&change.service, change.ts);
+    let is_plain =
+        receiver.template.is_none() && !matches!(receiver.target, NotifyTarget::Command(_));
+    recovery.is(EventName::Recovered)
+        && is_of_same_run
+        && is_plain
+        && is_for_people(receiver)
+        && is_wanted(receiver, change)
 }
 
 /// Returns true if a receiver takes the statuses of commits.

@@ -11,6 +11,7 @@ pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
 
 use crate::clients::{Clients, LookupFailure};
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, DangerKind, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
@@ -138,6 +139,8 @@ impl Order {
 pub struct Baseline {
     /// The references of the images that a rollback by hand replaces.
     pub(crate) left_by_order: BTreeMap<ServiceKey, String>,
+    /// The compose services that run a version which somebody has started by hand.
+    pub(crate) changed_by_hand: BTreeSet<ServiceKey>,
     /// The commit of the release before; empty before the first.
     pub from: String,
     /// The commit that was worked towards; empty if the run failed before it noted its starting
@@ -299,22 +302,37 @@ impl ServiceReport {
             let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
             return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
         }
-        // If a mount has a new source, the advice warns that accepting would start without the
-        // data.
-        let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
-        let mut advice = match self.actions.iter().any(|action| action.gist == moves_mount) {
-            true => {
-                "the new place lacks the data, and a new folder or volume is empty; ".to_owned()
-            }
-            false => String::new(),
-        };
-        advice += &format!("see `renew plan --service {}`", self.name);
-        advice.extend(consent.map(|request| format!("; {}", request.advice(&self.name))));
-        let refusal = Lasting::new(EventName::Refused, "refused", &stuck.join("; "), &advice);
+        let (message, advice) =
+            consent.and_then(|it| self.of_moved_mounts(it)).unwrap_or_else(|| {
+                let ways =
+                    String::from_iter(consent.map(|it| format!("; {}", it.advice(&self.name))));
+                (stuck.join("; "), format!("see `renew plan --service {}`{ways}", self.name))
+            });
+        let refusal = Lasting::new(EventName::Refused, "refused", &message, &advice);
         // A refusal with the same message is announced again if the line that a person has to
         // commit to accept it has changed.
         let undone = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
         Some(Lasting { undone, ..refusal })
+    }
+
+    /// The message and the advice of the commonest refusal: all that is refused are mounts with a new source.
+    fn of_moved_mounts(&self, request: &ConsentRequest) -> Option<(String, String)> {
+        let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
+        let stuck = Vec::from_iter(self.actions.iter().filter(|it| it.reason.needs_operator()));
+        if stuck.is_empty() || stuck.iter().any(|action| action.gist != moves_mount) {
+            return None;
+        }
+        let names = Vec::from_iter(stuck.iter().map(|it| it.compose_service.as_str())).join(", ");
+        let changes = request.changes.join("; ");
+        let message = format!(
+            "{names} is left as it is, because the change would start it without its data: {changes}"
+        );
+        let accept = NextCommand::Accept.command(&self.name);
+        let mut advice = format!(
+            "revert the change; or copy the data to the new place if you need it, and then run {accept}"
+        );
+        advice.extend(request.file.is_some().then(|| format!("; {}", request.other_way())));
+        Some((message, advice))
     }
 
     /// Returns true if there is news about a change that still waits for a person.
@@ -352,6 +370,7 @@ impl ServiceReport {
             grown,
             left_by_failure,
             left_by_order,
+            changed_by_hand,
         } = self.baseline;
         let [images, left_by_order] = [images, left_by_order]
             .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
@@ -367,6 +386,7 @@ impl ServiceReport {
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline {
                 left_by_order,
+                changed_by_hand,
                 from,
                 commit,
                 used,

@@ -20,6 +20,7 @@
 //! container: `apply::restart::watching` starts the containers that `take_overdue` names.
 
 pub mod coverage;
+pub mod failure;
 mod idleness;
 mod inquiry;
 pub mod meter;
@@ -37,7 +38,6 @@ use chrono::{DateTime, Utc};
 
 use crate::clients::Clients;
 use crate::clients::tracker::Doing;
-use crate::config::value::duration::show;
 use crate::decide::answers::Phase;
 use crate::decide::plan::ServiceKey;
 use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, judge};
@@ -327,7 +327,7 @@ impl Inspector {
                 Some(Verdict::Undecided(format!("{} was stopped on purpose", by.unwrap_or(name))))
             }
             (Ruling::Fail, _) => {
-                let mut problem = failure(name, seen, sign, subject.timeout);
+                let mut problem = failure::describe(clients, name, seen, sign, subject.timeout);
                 if let (Some(by), Cause::Restarting) = (by, &problem.cause) {
                     problem
                         .message
@@ -337,57 +337,6 @@ impl Inspector {
             }
         })
     }
-}
-
-/// The problem of a container that has failed with this sign.
-fn failure(name: &str, seen: &Inspected, sign: Sign, timeout: Duration) -> Problem {
-    let (cause, message) = match sign {
-        Sign::Restarted { .. } => return restarting(name, &seen.name, seen.exit_code),
-        Sign::TurnedUnhealthy => return unhealthy(name, &seen.name),
-        Sign::NotYetHealthy => (
-            Cause::Unhealthy,
-            format!(
-                "{name} runs and its health check fails, still after {}; if it needs longer, raise \
-                 verify.timeout or the start_period of the check",
-                show(timeout)
-            ),
-        ),
-        Sign::NotListening(port) => (
-            Cause::NotListening,
-            format!(
-                "{name} runs and does not listen on port {port} as it did before, still after {} \
-                 (its loopback address does not count); if that is meant, take the port out of the \
-                 compose file, and if it only needs longer, raise verify.timeout",
-                show(timeout)
-            ),
-        ),
-        Sign::Exited
-        | Sign::Well
-        | Sign::Unsettled
-        | Sign::Starting
-        | Sign::BackingOff
-        | Sign::Stopped => {
-            let why = if seen.oom_killed { " (out of memory)" } else { "" };
-            (Cause::Exited, format!("{name} exited with code {}{why}", seen.exit_code))
-        }
-    };
-    Problem::engine(cause, message, look_at_logs(&seen.name))
-}
-
-/// The problem of a compose service whose `container` keeps restarting and last exited with `code`.
-pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
-    let code = match code {
-        0 => String::new(),
-        code => format!(" (exit code {code})"),
-    };
-    let message = format!("{name} restarts over and over{code}");
-    Problem::engine(Cause::Restarting, message, look_at_logs(container))
-}
-
-/// The problem of a compose service whose `container` has turned unhealthy.
-pub fn unhealthy(name: &str, container: &str) -> Problem {
-    let message = format!("{name} runs and its health check fails");
-    Problem::engine(Cause::Unhealthy, message, look_at_logs(container))
 }
 
 /// The verdict on a container that never ran: its start failed or was never requested.

@@ -198,6 +198,7 @@ mod preflight {
 }
 mod push;
 mod reporting {
+    mod advice;
     mod answer_cases;
     pub mod causes;
     pub mod errors;

@@ -86,6 +86,18 @@ pub fn has_stop_event(
     Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
 }
 
+/// Returns true if the engine remembers that the kernel has killed a process of the container for
+/// lack of memory. An inspection forgets that at the next restart.
+pub(crate) fn has_oom_event(
+    engine: &Engine,
+    id: &ContainerId,
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Result<bool, EngineError> {
+    let filters = serde_json::json!({"container": [id.as_str()], "event": ["oom"]});
+    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
+}
+
 /// Returns true if the engine remembers that it has started any container between two instants.
 ///
 /// # Errors

@@ -4,6 +4,7 @@ use super::News;
 use crate::decide::outcome::Outcome;
 use crate::events::event::{Aside, Remedy, RunDetails};
 use crate::events::line::{EventLine, EventName};
+use crate::events::title::STARTS_BY_HAND;
 use crate::problem::Cause;
 use crate::secrets::hide;
 
@@ -35,7 +36,13 @@ impl News<'_> {
         } else if let Some(first) = untold.first() {
             let line = self.add(EventName::Deferred, Some(service), "");
             line.reason.clone_from(&first.reason);
-            line.title = first.told_by.map(|_| "has a new change that waits".to_owned());
+            line.title = match first.told_by {
+                Some(_) => Some("has a new change that waits".to_owned()),
+                None if Cause::from_key(&first.reason) == Cause::StartsByHand => {
+                    Some(STARTS_BY_HAND.to_owned())
+                }
+                None => None,
+            };
             append(line, &untold);
         }
     }

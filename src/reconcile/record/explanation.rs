@@ -62,6 +62,11 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     if action.gist == Gist::WentBack {
         return Some(format!("{name} was rolled back to a good release"));
     }
+    if action.gist == Gist::RecreatedOutside
+        || baseline.changed_by_hand.contains(&action.key()) && action.makes() && before == declared
+    {
+        return Some(format!("somebody had changed {name} by hand"));
+    }
     match action.reason {
         // The image is new although the reference is the same, so its tag has moved.
         Reason::Image if before.is_some() && before == declared => {
@@ -78,9 +83,6 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
             Some(format!("{name} was built again; {}", action.detail))
         }
         Reason::Env => Some("rotated: the env file was given other content".to_owned()),
-        Reason::Config if action.gist == Gist::RecreatedOutside => {
-            Some(format!("somebody else recreated {name} with another definition"))
-        }
         // The replica count grew; no container vanished.
         Reason::Missing if baseline.grown.contains(&action.key()) => None,
         // Some of the replicas exist.

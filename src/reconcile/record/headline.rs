@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Reason, Step};
+use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::decide::version::name_and_tag;
 use crate::events::Deed;
 use crate::reconcile::report::ServiceReport;
@@ -17,7 +17,13 @@ const LISTED_MAX: usize = 2;
 
 /// Chooses the most important thing that a run has done. `entry` is its history entry, which has
 /// one action for each that the run has `tried`, and `record` is the service's state after the run.
-pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record) -> Deed {
+/// `saved` gives the command that shows the local work which the run has put aside.
+pub(super) fn deed(
+    report: &ServiceReport,
+    entry: &HistoryEntry,
+    record: &Record,
+    saved: impl FnOnce() -> Option<String>,
+) -> Deed {
     let all = report.tried.iter().zip(&entry.actions);
     // Lists the compose services whose action meets a condition.
     let names = |is_meant: &dyn Fn(&Action) -> bool| {
@@ -36,6 +42,9 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
         .collect();
     let removed = names(&|it| it.step == Step::Remove);
     let added = names(&|it| it.step == Step::Start && is_added(it));
+    let undone = names(&|it| {
+        it.makes() && it.gist != Gist::StartedByHand && baseline.changed_by_hand.contains(&it.key())
+    });
 
     // The cases follow in order of importance. `left_by_order` is filled if a person has ordered a
     // rollback.
@@ -52,6 +61,8 @@ pub(super) fn deed(report: &ServiceReport, entry: &HistoryEntry, record: &Record
     {
         // Nothing is deployed any more, and the containers were removed, not merely stopped.
         Deed::TakenDown
+    } else if !undone.is_empty() && entry.beside_git {
+        Deed::UndidByHand { names: listed(undone), saved: saved() }
     } else if !with_new_image.is_empty() {
         let (versions, names) = (versions_of(&with_new_image), with_new_image.iter());
         let names = Vec::from_iter(names.map(|it| it.compose_service.clone()));

@@ -28,7 +28,7 @@ use crate::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
 };
-use crate::state::repository::pushed;
+use crate::state::repository::{local_work, pushed};
 use crate::state::runs::compared::{Compared, Position, Prospect};
 use crate::state::{History, Record, ServiceLock};
 
@@ -102,7 +102,9 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let details = RunDetails {
         output,
         serving,
-        deed: change.as_ref().map(|entry| headline::deed(report, entry, &record)),
+        deed: change
+            .as_ref()
+            .map(|entry| headline::deed(report, entry, &record, || saved_since(cx, began))),
         deployed,
         asides: report.questions().map(|it| it.asides.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
@@ -128,6 +130,12 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         details: Some(&details),
     };
     publish::event(cx.clients, cx.config, Event::Run(&run));
+}
+
+/// The command that shows the edits which were put aside since a run `began`.
+fn saved_since(cx: &Context<'_>, began: DateTime<Utc>) -> Option<String> {
+    let newest = local_work::load(&cx.state).pop()?;
+    (newest.at.timestamp() >= began.timestamp()).then(|| newest.show_command())
 }
 
 /// The messages of the warnings that have one of these `causes`.

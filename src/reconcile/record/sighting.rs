@@ -119,7 +119,7 @@ fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
     }
 }
 
-/// Says whether the service `name` is down, partly down, possibly down or serving, as a category
+/// Says whether the service `name` is down, partly down, in doubt or serving, as a category
 /// and as a sentence. `health` has the compose services that users would miss. `doubt` is a reason
 /// not to trust containers that look well.
 fn runs_now(
@@ -146,13 +146,14 @@ fn runs_now(
             None => (Serving::Nothing, format!("{name} is down: {why}.")),
         };
     }
-    let unhealthy =
-        names_with(&[Unhealthy]).map(|it| format!("not every container of {it} is healthy"));
+    if let Some(sick) = names_with(&[Unhealthy]) {
+        return (Serving::Unhealthy, format!("{name} runs, but a health check of {sick} fails."));
+    }
     let unknown =
         names_with(&[Starting, Unknown]).map(|it| format!("the health of {it} is not known yet"));
-    // Nothing is certainly down. Give the strongest reason for uncertainty, if there is one.
-    match unhealthy.or(doubt).or(unknown) {
-        Some(why) => (Serving::Unknown, format!("{name} may be down: {why}.")),
+    // Nothing is known to be down. Give the strongest reason for uncertainty, if there is one.
+    match doubt.or(unknown) {
+        Some(why) => (Serving::Unverified, format!("{name} runs, but {why}.")),
         None => (Serving::OldVersion, "The old version serves.".to_owned()),
     }
 }
@@ -180,7 +181,7 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
     }
     if !new.is_empty() {
         let new = new.join(", ");
-        return Some(format!("the new version of {new} runs, and is not known to work"));
+        return Some(format!("the new version of {new} is not known to work"));
     }
     // The failing containers are still in place if the rollback has failed, or if the deployed
     // version itself is at fault and was neither rolled back nor is being changed. That they run
@@ -189,7 +190,7 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
         it.cause == Cause::RollbackFailed
             || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
     });
-    (stays_bad || is_unproven).then(|| "its containers run, and are not known to work".to_owned())
+    (stays_bad || is_unproven).then(|| "its containers are not known to work".to_owned())
 }
 
 /// Returns the compose services to look at: those of the release, and those that git adds and whose
@@ -245,8 +246,8 @@ mod tests {
             (&[Healthy, Down], but_worker(), "partly down: no container of worker runs."),
             (&[Healthy, Crashing], but_worker(), "partly down: docker keeps restarting worker."),
             (&[Down, Crashing], Serving::Nothing, "shop is down: no container of web runs, and"),
-            (&[Unhealthy], Serving::Unknown, "shop may be down"),
-            (&[Starting], Serving::Unknown, "shop may be down"),
+            (&[Unhealthy], Serving::Unhealthy, "shop runs, but a health check"),
+            (&[Starting], Serving::Unverified, "shop runs, but the health"),
         ] {
             let keys = ["web", "worker"].map(|name| ServiceKey::new("shop", name));
             let health = keys.into_iter().zip(all.iter().copied()).collect();

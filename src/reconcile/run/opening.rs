@@ -150,8 +150,9 @@ impl ObservedTarget {
         let mut target = Target::resolve(scope, record)?;
         let service = Arc::clone(&target.service);
         let scope = scope.with(&service);
-        let report = summary::begin(scope, &target, record);
+        let mut report = summary::begin(scope, &target, record);
         let observation = settled::observe(scope, &mut target, record)?;
+        report.baseline.changed_by_hand = summary::changed_by_hand(&observation);
         Ok(ObservedTarget { target, observation, report })
     }
 

@@ -69,7 +69,8 @@ impl ConsentRequest {
         }
     }
 
-    fn other_way(&self) -> String {
+    /// The way to grant it by a commit.
+    pub fn other_way(&self) -> String {
         let by_commit = match &self.file {
             Some(file) => {
                 format!(

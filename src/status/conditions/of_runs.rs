@@ -144,7 +144,9 @@ fn is_refused(last: &RunStatus) -> bool {
 
 fn is_accepted(ServiceStatus { record, answers, .. }: &ServiceStatus) -> bool {
     let awaits = |what| answers.all().iter().any(|it| it.waits_for() == Some(&Known(what)));
-    !record.accepted.is_empty() && awaits(WaitsFor::NextRun) && !awaits(WaitsFor::Accept)
+    // A run that has begun the accepted change may have been killed.
+    let is_due = awaits(WaitsFor::NextRun) || !record.attempts.is_empty();
+    !record.accepted.is_empty() && is_due && !awaits(WaitsFor::Accept)
 }
 
 /// Gives these words to the refusal of the last run, if it had one. An error may stand in front of it.

@@ -36,7 +36,7 @@ fn a_hotfix_is_not_compared_and_an_override_is_named() {
         answers(&status(&sandbox)),
         "pending: blog matches healthy, shop not_compared healthy"
     );
-    wait(&sandbox).expect(3).shows(&["another image or definition", "renew resume shop"]);
+    wait(&sandbox).expect(3).shows(&["recreated outside renew", "renew resume shop"]);
 
     sandbox.renew(["resume", "shop"]).expect(0);
     sandbox.renew(["sync"]).expect(0);

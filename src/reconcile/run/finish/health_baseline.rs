@@ -20,8 +20,9 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::verify::Verdict;
 use crate::reconcile::verify::coverage::waived_check;
-use crate::reconcile::verify::{Verdict, restarting, unhealthy};
+use crate::reconcile::verify::failure::{lack_of_memory, restarting, unhealthy};
 use crate::state::Record;
 use crate::state::containers::health_baseline::HealthBaseline;
 
@@ -54,12 +55,12 @@ pub fn find_failing(
         } else if loops.iter().all(|it| it.id != container.id) {
             continue;
         } else if record.service(&key).is_none() {
-            unrecorded.get_or_insert(crashing(container));
+            unrecorded.get_or_insert(crashing(scope, container));
         } else if target.dependencies_of(&key).iter().any(is_young) {
             // A dependency has been up for less than two minutes, and may not be ready yet.
             applied.verdicts.insert(key, Verdict::Starting);
         } else {
-            applied.verdicts.insert(key, Verdict::Bad(crashing(container)));
+            applied.verdicts.insert(key, Verdict::Bad(crashing(scope, container)));
         }
     }
     Ok(unrecorded)
@@ -67,8 +68,10 @@ pub fn find_failing(
 
 /// The problem of a container in a crash loop. Its exit code is known only between two starts, and
 /// is left out to keep the message the same from run to run.
-fn crashing(container: &Container) -> Problem {
-    restarting(&container.compose_service, &container.name, 0)
+fn crashing(scope: RunScope<'_>, container: &Container) -> Problem {
+    let mut problem = restarting(&container.compose_service, &container.name, 0);
+    problem.message += lack_of_memory(scope.cx.clients, &container.id);
+    problem
 }
 
 /// Returns the problem of a container that has failed its probation and was not rolled back, with
@@ -88,7 +91,7 @@ fn kept_failure(
     // its start), and has crashed within the length of a probation.
     let log = baseline.exits.get(id).filter(|log| log.restarts >= log.before_soak + RESTARTS_MAX);
     if log.is_some_and(|log| log.failures_after(since) > 0) {
-        return Ok(Some((crashing(container), why)));
+        return Ok(Some((crashing(scope, container), why)));
     }
     // Or if it is unhealthy, provided that its health check has ever passed.
     if StatusText::Unhealthy.is_in(&container.status)

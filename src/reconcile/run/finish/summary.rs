@@ -4,11 +4,15 @@
 //! of the run: it runs `clean_script`, gives the lease slot back, and enters the result. The module
 //! also collects findings that lead to no action, such as a registry that could not be asked.
 
+use std::collections::BTreeSet;
+
 use chrono::{DateTime, Utc};
 
 use super::{dependents, failures, questions, slot_return};
 use crate::decide::answers::Health;
-use crate::decide::plan::{self, Registry, ServiceKey};
+use crate::decide::plan::{self, ContainerFact, Definition, Registry, ServiceKey};
+use crate::docker::engine::Container;
+use crate::docker::reference::is_same_name;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::observe::Observation;
@@ -61,6 +65,27 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
         report.baseline = baseline(scope, target, record);
     }
     report
+}
+
+/// Finds the compose services with a container that no run has made, and that has another definition
+/// or names another image than the release.
+pub fn changed_by_hand(observation: &Observation) -> BTreeSet<ServiceKey> {
+    let Observation { record, containers, observed, .. } = observation;
+    let is_by_hand = |container: &&Container| {
+        let key = container.key();
+        let Some(past) = record.service(&key) else { return false };
+        let is_foreign =
+            |it: &ContainerFact| it.id == container.id.0 && it.definition == Definition::Foreign;
+        let has_other_image = container.image_id.0 != past.image_id
+            && !is_same_name(&container.image_ref, &past.image);
+        !past.containers.contains(&container.id.0)
+            && record.attempt(&key).is_none()
+            && record.last_quarantine(&key).is_none_or(|it| {
+                it.target.image_id != container.image_id.0 || it.target.image_id == past.image_id
+            })
+            && (has_other_image || observed.containers.iter().any(is_foreign))
+    };
+    containers.iter().filter(is_by_hand).map(Container::key).collect()
 }
 
 /// Warns of variables that nothing sets, and of values that are still encrypted.

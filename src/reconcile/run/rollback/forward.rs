@@ -16,7 +16,7 @@ use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::verify::restarting;
+use crate::reconcile::verify::failure::restarting;
 use crate::state::{Forward, Quarantine, Record};
 
 /// The compose services that go forward again, with the failure that causes it.

@@ -46,6 +46,7 @@ use crate::reconcile::preflight::vanished;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::reconcile::run::ties::{self, Versions};
+use crate::reconcile::verify::failure::lack_of_memory;
 use crate::reconcile::verify::neighbours::{Neighbours, Setting};
 use crate::stacks::model::Model;
 use crate::stacks::model::network::hosts::HostNames;
@@ -295,9 +296,14 @@ impl Review<'_> {
         let failed_at = if is_unhealthy { now } else { ended };
         let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
-            return Ok(Some((cause, message)));
+            return Ok(Some((cause, message + lack_of_memory(clients, &seen.id))));
         }
-        skipped_rollbacks.extend(by.map(|by| (key, format!("{by} was down or had just started"))));
+        let why = |by| {
+            format!(
+                "{by} was down or had just started, and may be the cause; a later run rolls back if it is not"
+            )
+        };
+        skipped_rollbacks.extend(by.map(|by| (key, why(by))));
         Ok(None)
     }
 
