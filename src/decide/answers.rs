@@ -216,7 +216,9 @@ impl WaitsFor {
             WaitsFor::Image => "an image",
             WaitsFor::Engine => "the engine to start any container again",
             WaitsFor::OtherChange => "another change",
-            WaitsFor::Verification => "its verification",
+            WaitsFor::Verification => {
+                return format!("a run to verify it (`renew sync {service}`)");
+            }
             WaitsFor::NextRun => "the next run",
         };
         words.to_owned()

@@ -252,6 +252,8 @@ fn definition_change(
         Step::Signal => DefinitionChange::FilesDelivered,
         Step::Nothing => match action.reason {
             Reason::Files => DefinitionChange::FilesDelivered,
+            // This run has verified the rollback of a killed one.
+            Reason::Quarantined if needs_verdict => DefinitionChange::Unchanged,
             Reason::Settled | Reason::Adopted | Reason::Unknown | Reason::Completed => {
                 DefinitionChange::Unchanged
             }

@@ -20,6 +20,7 @@ mod stray_snapshots;
 pub(crate) mod summary;
 pub mod time;
 mod unmanaged;
+mod waits;
 
 pub(crate) use answer_parts::{AnswersPart, HeadPart};
 pub use attention::Attention;

@@ -9,17 +9,17 @@ use serde::Serialize;
 use super::answer_parts::AnswersPart;
 use super::attention::Attention;
 use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
+use super::waits::is_overtaken;
 use crate::answers::ServiceAnswers;
 use crate::config::Service;
 use crate::config::value::name::ServiceName;
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{Reason, ServiceKey};
+use crate::decide::plan::ServiceKey;
 use crate::decide::timing::window;
 use crate::decide::timing::window::Opening;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::events::OpenProblem;
 use crate::problem::{Cause, Problem};
-use crate::state::StoredKey::Known;
 use crate::state::containers::left_running;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
@@ -449,15 +449,7 @@ impl ServiceStatus {
     /// The pending changes, without those that wait for the request for approval.
     pub(crate) fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
         let approvals = &self.record.approvals;
-        // A later run, which may have been killed, has begun a change that was refused.
-        let is_begun = |wait: &PendingService| {
-            let attempt =
-                self.record.attempt(&ServiceKey::new(&wait.project, &wait.compose_service));
-            wait.reason == Known(Reason::Refused)
-                && attempt.is_some_and(|it| !it.ended)
-                && !self.record.accepted.is_empty()
-        };
-        let waits = self.waits().iter().filter(move |wait| !is_begun(wait));
+        let waits = self.waits().iter().filter(|wait| !is_overtaken(wait, &self.record));
         waits.filter(move |wait| !approvals.is_awaited_by(&wait.project, &wait.compose_service))
     }
 

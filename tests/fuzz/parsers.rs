@@ -121,6 +121,10 @@ const OTHERS: &[(&str, &[&str])] = &[
         &["docker/engine/containers/archive.rs"],
     ),
     (
+        "reads the plan of another renew as a plain JSON value",
+        &["reconcile/run/verify/own_daemon.rs"],
+    ),
+    (
         "drops entries from a JSON list of the engine",
         &["docker/engine/view.rs", "docker/engine/containers/written.rs"],
     ),

@@ -151,7 +151,7 @@ impl From<Inspected> for types::Inspected {
             started_at: time(&raw.state.started_at),
             finished_at: time(&raw.state.finished_at),
             restart_count: raw.restart_count,
-            health: thawed.or(raw.state.health.and_then(Health::known)),
+            health: thawed.or(raw.state.health.as_ref().and_then(Health::known)),
             healthcheck: raw.config.healthcheck.known(),
             restart_policy: raw.host_config.restart_policy.into(),
             env: types::Environment(raw.config.env),
@@ -244,10 +244,11 @@ impl Health {
         let has_passed = self.log.last().is_some_and(|probe| probe.exit_code == 0);
         let health =
             if has_passed { types::HealthStatus::Healthy } else { types::HealthStatus::Starting };
-        (self.status == "unhealthy" && self.failing_streak == 0).then_some(health)
+        let is_unhealthy = self.known() == Some(types::HealthStatus::Unhealthy);
+        (is_unhealthy && self.failing_streak == 0).then_some(health)
     }
 
-    fn known(self) -> Option<types::HealthStatus> {
+    fn known(&self) -> Option<types::HealthStatus> {
         Some(match self.status.as_str() {
             "" | "none" => return None,
             "starting" => types::HealthStatus::Starting,

@@ -16,7 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::health;
 use crate::reconcile::observe::health::examination::{Depth, as_listed};
-use crate::reconcile::report::ServiceReport;
+use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::history::{SeenImage, Sighting};
@@ -186,7 +186,8 @@ fn doubt(record: &Record, report: &ServiceReport, containers: &[Container]) -> O
     // The failing containers are still in place if the rollback has failed, or if the deployed
     // version itself is at fault and was neither rolled back nor is being changed. That they run
     // proves nothing, since a container that keeps crashing runs for a moment each time.
-    let stays_bad = report.error.as_ref().is_some_and(|it| {
+    let error = report.error.as_ref().filter(|_| report.result != Some(Outcome::RolledBack));
+    let stays_bad = error.is_some_and(|it| {
         it.cause == Cause::RollbackFailed
             || it.cause.speaks_against_target() && !record.went_back && record.attempts.is_empty()
     });

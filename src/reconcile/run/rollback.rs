@@ -288,6 +288,16 @@ fn conclude(
     if !restored.is_empty() {
         report.notes.push(format!("went back: {}", names(restored)));
     }
+    let was_remade =
+        |key: &&ServiceKey| rollback.tried.iter().any(|it| it.belongs_to(key) && it.makes());
+    let all = failure.culprits.keys().chain(&failure.companions);
+    let forward = Vec::from_iter(all.filter(|key| !is_back(key) && was_remade(key)));
+    if let Some(error) = report.error.as_mut().filter(|_| !forward.is_empty()) {
+        let names = names(forward);
+        error.message += &format!(
+            "; {names} has kept its new version, since the old one failed too: do not revert that"
+        );
+    }
     if let Some(error) =
         report.error.as_mut().filter(|error| !error.cause.keeps_advice_after_rollback())
     {

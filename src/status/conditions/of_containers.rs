@@ -190,9 +190,12 @@ fn can_wait(outage: &Incident, host: &HostStatus) -> bool {
 fn describe(service: &ServiceStatus, outage: &Incident) -> Attention {
     let name = &service.name;
     let message = format!("{} is down: {}", outage.compose_service, outage.what.describe());
-    let resolution = format!(
-        "`renew sync {name}` heals it, as far as `heal` and `mode` allow; else run \
-         `renew compose {name} -- up -d`"
-    );
+    let resolution = match outage.what {
+        IncidentKind::Paused => format!("no run thaws it; `renew compose {name} -- unpause` does"),
+        _ => format!(
+            "`renew sync {name}` heals it, as far as `heal` and `mode` allow; else run \
+             `renew compose {name} -- up -d`"
+        ),
+    };
     Attention { since: outage.at, ..service.attention("down", message, resolution) }
 }

@@ -52,6 +52,9 @@ fn kill_at_each(steps: &[&str], line: &str, victim: Victim) {
             is_over.then(|| own.types("./renew wait renew --timeout 1s").code).filter(|it| *it != 4)
         });
         own.await_rest();
+        // A failure soon after the start of the engine gets another try.
+        own.renew("sync renew");
+        own.await_rest();
         own.renew("sync renew").expect(if line.is_empty() { 0 } else { 2 });
         let all =
             own.types("docker ps -a --filter name=$NAME --format '{{.Names}} {{.State}}'").stdout;
@@ -71,8 +74,7 @@ fn strike_at(own: &OwnStack, step: &str, victim: Victim) {
         .stdout(Stdio::piped())
         .spawn()
         .expect("docker");
-    let ask = "curl -fsS -X POST --unix-socket .renew/renew.sock http://renew/services/renew/sync";
-    own.types(ask).expect(0);
+    own.types("docker exec --detach $NAME renew sync renew --wait").expect(0);
     let (action, version) = step.rsplit_once(' ').expect("two parts");
     let lines = BufReader::new(events.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
     let mut lines = lines.filter(|line| line.contains(&own.name));

@@ -38,7 +38,13 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
             told_by,
         });
     };
-    for (action, image_step) in joined(plan, old, &new) {
+    // A change that this run has tried and rolled back does not wait.
+    let untried = |(action, _): &(&Action, _)| {
+        applied
+            .action(&action.key())
+            .is_none_or(|it| !it.makes() || !plan.target.follows_git(&it.key()))
+    };
+    for (action, image_step) in joined(plan, old, &new).into_iter().filter(untried) {
         let Action { compose_service, detail, .. } = action;
         let told_by = match action.reason {
             Reason::Refused => EventName::Refused,
