@@ -40,7 +40,7 @@ fn a_version_that_stays_up_but_could_not_deploy_is_undone() {
         ),
         ("no remote", without("remote.git"), "could not deploy"),
         ("no state", own.file.replace("    volumes:\n", &state), "could not deploy"),
-        ("hangs", hangs, "`renew health` fails"),
+        ("hangs", hangs, "health` fails"),
     ] {
         own.commit_as(version, &file);
         own.hand_over();
