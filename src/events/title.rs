@@ -6,6 +6,7 @@ use crate::decide::outcome::Outcome;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::problem::Cause;
 use crate::state::StoredKey::Known;
+use crate::state::events::event_summary::OpenProblem;
 use crate::state::history::{HistoryEntry, PastAction};
 
 /// The title of the warning that compose by hand would start a version which waits.
@@ -173,6 +174,17 @@ pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
         Serving::AllBut(names) => format!("{what}, with {names} down"),
         Serving::NotYet => what.to_owned(),
     })
+}
+
+/// Names the problem of a service without its old error.
+pub(super) fn of_open(
+    OpenProblem { compose_services, problem, event, .. }: &OpenProblem,
+) -> String {
+    let what =
+        if event.as_deref() == Some(EventName::Refused.name()) { "refusal" } else { "problem" };
+    let names = Vec::from_iter(compose_services.iter().cloned()).join(", ");
+    let of = if names.is_empty() { "" } else { " of " };
+    format!("the {what}{of}{names} that began at {}", problem.since.format("%F %R UTC"))
 }
 
 /// The title of a failure of the host, where "failed" would blame renew.

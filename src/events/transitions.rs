@@ -128,12 +128,7 @@ impl<'a> News<'a> {
         if run.problem.is_some() {
             self.set(concern, run.problem.as_ref());
         } else if !undecided {
-            // People get no notice of the recovery beside that of the change.
-            let ended = self.open.iter().find(|open| open.concern == concern);
-            if let Some((changed, ended)) = self.lines.first_mut().zip(ended) {
-                changed.msg += &format!("; that ends {}", in_words(ended));
-            }
-            self.close(&concern, self.ending(&concern, run, deed));
+            self.recover(&concern, self.ending(&concern, run, deed));
         }
         if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
             let message =
@@ -207,6 +202,15 @@ impl<'a> News<'a> {
         let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
         line.title = deed.map(|it| hide(&it.title(run.service)) + caveat);
         line.resolution = deed.and_then(|it| it.advice(run.service)).unwrap_or_default();
+    }
+
+    /// Ends the problem of a service. A change says so too, since people get no second notice.
+    fn recover(&mut self, concern: &Concern, ending: Ending) {
+        let ended = self.open.iter().find(|open| open.concern == *concern);
+        if let Some((changed, ended)) = self.lines.first_mut().zip(ended) {
+            changed.msg += &format!("; that ends {}", title::of_open(ended));
+        }
+        self.close(concern, ending);
     }
 
     /// The way in which a run without a problem ends that of a service.
@@ -396,7 +400,7 @@ impl<'a> News<'a> {
         let Some(index) = self.open.iter().position(|open| open.concern == *concern) else {
             return;
         };
-        let ended = in_words(&self.open[index]);
+        let ended = title::of_open(&self.open[index]);
         let OpenProblem { topics, problem, instance, quiet, .. } = self.open.remove(index);
         // The end of a wait is the change itself, which has its own line.
         if matches!(concern, Concern::Pending(_)) {
@@ -434,15 +438,6 @@ impl<'a> News<'a> {
             ..EventLine::new(name, message, config, host, now)
         }
     }
-}
-
-/// Names the problem of a service without its old error.
-fn in_words(OpenProblem { compose_services, problem, event, .. }: &OpenProblem) -> String {
-    let what =
-        if event.as_deref() == Some(EventName::Refused.name()) { "refusal" } else { "problem" };
-    let names = Vec::from_iter(compose_services.iter().cloned()).join(", ");
-    let of = if names.is_empty() { "" } else { " of " };
-    format!("the {what}{of}{names} that began at {}", problem.since.format("%F %R UTC"))
 }
 
 /// Words a line for its reader. The words by which a problem is known stay as they are.
