@@ -2,9 +2,12 @@
 //! healed meanwhile.
 
 use std::net::{TcpListener, UdpSocket};
+use std::process::Command;
+
+use serde_json::json;
 
 use super::obstacle::{obstacle, web_with, with_floor};
-use crate::support::free_address;
+use crate::support::{Front, Turn, free_address, run, text};
 use crate::{THREE, three_running};
 
 #[test]
@@ -37,6 +40,31 @@ fn a_port_held_by_a_process_blocks_the_change() {
     drop(udp);
     sandbox.plan_then_sync(0);
     sandbox.settled();
+}
+
+#[test]
+fn a_container_that_starts_during_the_check_does_not_block_its_own_port() {
+    let Some(sandbox) = three_running() else { return };
+    let stack = web_with(&format!("    ports: ['{}:80']\n", free_address()));
+    sandbox.commit(&[("compose.yaml", &stack)], "A port");
+    sandbox.host_pull();
+    sandbox.compose(["up", "--no-start", "web"]);
+    let id = text(&sandbox.container("web"), "/Id").to_owned();
+    let (socket, engine) = (sandbox.root().join("engine.sock"), sandbox.engine_socket().to_owned());
+    // The start ends after the engine has said that nobody publishes the port.
+    let _front = Front::unix(&socket, sandbox.engine_socket().as_ref(), move |line, _| {
+        let mut start = Command::new("docker");
+        start.args(["--host", &format!("unix://{engine}"), "start", &id]);
+        match line.contains("publish") {
+            true => Turn::Then(Box::new(|| drop(run(start).expect(0)))),
+            false => Turn::Pass,
+        }
+    });
+    sandbox.amend_config(|it| {
+        it["docker"] = json!({ "host": format!("unix://{}", socket.display()) })
+    });
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&["web"]);
 }
 
 #[test]

@@ -101,6 +101,9 @@ fn find_holder(
     // The ports of this host say nothing about a remote engine.
     let is_local = preflight.clients.info().is_some_and(|info| info.name == sys::env::hostname());
     let Some(holder) = sys::net::ports::holder(port).filter(|_| is_local) else { return Ok(None) };
+    if is_starting_with(preflight, candidate, port)? {
+        return Ok(None);
+    }
     // The engine lists no ports for containers in the host network. Of those, only the candidate's
     // own are certain to be gone in time.
     let is_freed = preflight.running()?.iter().any(|container| {
@@ -110,6 +113,24 @@ fn find_holder(
             && will_free(preflight, candidate, container, port)
     });
     Ok((!is_freed).then(|| describe_process(&holder)))
+}
+
+/// Returns true if one of the candidate's own containers has just got the port, as when a killed run
+/// had asked for its start. The engine binds the port before it lists the container as running, but
+/// an inspection waits for the end of the start.
+fn is_starting_with(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    port: &Port,
+) -> Result<bool, Problem> {
+    let own = preflight.observation.containers_of(&candidate.key);
+    for container in own.filter(|it| will_free(preflight, candidate, it, port)) {
+        let seen = preflight.clients.engine()?.inspect(&container.id)?;
+        if seen.is_some_and(|it| it.has_process() && port.is_among(&it.ports)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns true if `other` frees the port in time: it is removed, or replaced by the candidate or
