@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::host::{Host, app, port_label, router, with};
+use super::host::{Host, app, port_label, router, with, with_wrong_labels};
 use crate::crossings::search::seeds;
 use crate::support::Random;
 
@@ -87,11 +87,7 @@ fn live(seed: u64) {
             Update | Rename | UpdateProxy | UpdateAll => None,
         };
         if let Some((name, bad)) = &bad {
-            host.write(
-                name,
-                &with(bad, "/environment/MARK", mark),
-                &json!({ "verify": { "timeout": "5s" } }),
-            );
+            host.write(name, &with(bad, "/environment/MARK", mark), &with_wrong_labels());
         }
         host.push();
         if kill_after_ms > 0 {

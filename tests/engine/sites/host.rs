@@ -57,6 +57,12 @@ pub fn impatient() -> Value {
     json!({ "verify": { "timeout": "4s" } })
 }
 
+/// The same for a version with wrong labels. A new container often gets the address of the old one,
+/// and on a busy machine Traefik keeps the old route for seconds, so this has the default soak.
+pub fn with_wrong_labels() -> Value {
+    with(&impatient(), "/verify/soak", "10s")
+}
+
 impl Host {
     /// A host with these services and `verify.sites`, on which nothing runs yet.
     pub fn open(names: &[&str]) -> Option<Host> {

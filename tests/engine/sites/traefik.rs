@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, impatient, port_label, report, router, with};
+use super::host::{Host, app, impatient, port_label, report, router, with, with_wrong_labels};
 
 #[test]
 fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
@@ -11,7 +11,7 @@ fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
     let wrong = with(&app("shop", 200), &format!("/labels/{}", port_label("shop")), "81");
     // Without a restart policy an app looks like a job, and has its site all the same.
     let wrong = with(&wrong, "/restart", "no");
-    host.write("shop", &wrong, &impatient());
+    host.write("shop", &wrong, &with_wrong_labels());
     host.push();
     host.sandbox.renew(["plan"]).shows(&["must answer after the change", "shop.test"]);
     let message = host.is_undone("shop");
@@ -53,7 +53,7 @@ fn a_site_may_get_a_login_or_another_name_or_go() {
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "middlewares")), "login");
     guarded["labels"]["traefik.http.middlewares.login.basicauth.users"] = json!("ada:{SHA}x");
     assert_eq!(host.keeps("shop", &guarded, &Value::Null), "[]");
-    assert_eq!(host.status_of("https://shop.test/"), 401);
+    host.serves("shop", 401);
 
     // The new name is that of an API, which has nothing at `/`.
     let api =
