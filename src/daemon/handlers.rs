@@ -152,10 +152,12 @@ impl Daemon<'_> {
         self.queue_runs(services);
     }
 
-    /// Queues a run of each service.
+    /// Queues a run of each service, all as requested at one moment. The first run begins while the
+    /// others are still being queued, and a run shares no fact that is older than its request.
     pub(super) fn queue_runs(&mut self, services: Vec<String>) {
+        let now = self.now();
         for service in services {
-            self.on(SchedulerEvent::Wanted(service));
+            self.on_at(now, SchedulerEvent::Wanted(service));
         }
     }
 

@@ -324,7 +324,11 @@ impl Daemon<'_> {
 
     /// Passes an event to the scheduler and carries out its actions.
     fn on(&mut self, event: SchedulerEvent) {
-        for action in self.scheduler.on(self.now(), event) {
+        self.on_at(self.now(), event);
+    }
+
+    fn on_at(&mut self, now: Now, event: SchedulerEvent) {
+        for action in self.scheduler.on(now, event) {
             match action {
                 SchedulerAction::Run { service, trigger } => self.start(service, trigger),
                 SchedulerAction::Resume(service) => self.resume(service),
