@@ -23,6 +23,7 @@ pub mod coverage;
 pub mod failure;
 mod idleness;
 mod inquiry;
+mod listing;
 pub mod meter;
 pub mod neighbours;
 pub mod ports;

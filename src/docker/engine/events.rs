@@ -232,6 +232,34 @@ fn last_times(
         .into_map())
 }
 
+/// A summary of the events since some time. While it stays equal, nothing else has happened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Trail {
+    /// The time of the first event, which changes once the engine has forgotten any.
+    first: i64,
+    n_events_of_others: usize,
+}
+
+/// Sums up what has happened between two instants to anything but the container `own`. Commands in
+/// containers do not count: a health check that changes the health has an event of its own.
+/// Returns `None` if the engine remembers no event, which proves nothing.
+pub(crate) fn trail(
+    engine: &Engine,
+    own: &ContainerId,
+    (since, until): (DateTime<Utc>, DateTime<Utc>),
+) -> Result<Option<Trail>, EngineError> {
+    let filters = serde_json::json!({"type": ["container", "network"]});
+    let body = fetch(engine, &filtered_path(&filters, since, until))?;
+    let events = Vec::from_iter(parse_events(&body));
+    // The event of a network names the container that joins or leaves it.
+    let is_own = |it: &wire::Event| {
+        it.actor.id == own.0 || it.actor.attributes.get("container") == Some(&own.0)
+    };
+    let of_others = events.iter().filter(|it| !is_own(it) && !it.action.starts_with("exec_"));
+    let n_events_of_others = of_others.count();
+    Ok(events.first().map(|it| Trail { first: it.time_nano, n_events_of_others }))
+}
+
 pub(super) fn filtered_path(
     filters: &serde_json::Value,
     since: DateTime<Utc>,
@@ -277,6 +305,7 @@ pub(super) fn event(raw: wire::Event) -> Option<ContainerEvent> {
 #[cfg(test)]
 mod tests {
     use chrono::{DateTime, TimeDelta};
+    use serde_json::json;
 
     use super::{ContainerEvent, EventKind};
     use crate::docker::engine::tests::engine;
@@ -306,5 +335,34 @@ mod tests {
         assert_eq!(found, expected);
         let asked = log.lines();
         assert!(asked.iter().any(|line| line.contains("since=0.000000000&until=3.0")), "{asked:?}");
+    }
+
+    #[test]
+    fn a_trail_changes_with_the_events_of_others_and_with_a_forgotten_one() {
+        let event = |ns: u8, action: &str, id: &str, container: &str| {
+            let actor = json!({ "ID": id, "Attributes": { "container": container } });
+            json!({ "Action": action, "timeNano": ns, "Actor": actor }).to_string()
+        };
+        let trail = |events: &[&str]| {
+            let body = events.concat();
+            let (_dir, _, engine) = engine("1.41", move |_, out| answer(out, 200, &[], &body));
+            let (own, time) = (super::ContainerId("own".to_owned()), DateTime::UNIX_EPOCH);
+            super::trail(&engine.unwrap(), &own, (time, time)).unwrap()
+        };
+        let first = event(1, "create", "own", "");
+        let before = trail(&[&first]);
+        assert!(before.is_some() && trail(&[]).is_none());
+        for (action, id, container, is_news) in [
+            ("die", "own", "", false),
+            ("connect", "net", "own", false),
+            ("exec_start: pg_isready", "db", "", false),
+            ("die", "db", "", true),
+            ("health_status: unhealthy", "db", "", true),
+            ("connect", "net", "db", true),
+        ] {
+            let next = event(2, action, id, container);
+            assert_eq!(trail(&[&first, &next]) != before, is_news, "{next}");
+            assert_ne!(trail(&[&next]), before, "the first event is forgotten");
+        }
     }
 }

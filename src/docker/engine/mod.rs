@@ -35,7 +35,8 @@ pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
 pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
 pub(crate) use events::{
-    Ending, ending, has_oom_event, has_start_event, past_runs, signal_times, thaw_times,
+    Ending, Trail, ending, has_oom_event, has_start_event, past_runs, signal_times, thaw_times,
+    trail,
 };
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub(crate) use resources::ImageOrigin;

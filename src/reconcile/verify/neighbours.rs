@@ -27,6 +27,7 @@ use std::ops::Range;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::idleness::working_for;
+use super::listing::Listing;
 use super::readiness::{self, ReadinessHistory};
 use super::undeclared_needs::Caller;
 use crate::clients::Clients;
@@ -137,8 +138,12 @@ impl Neighbours {
         }
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
-        let all = engine.lasting_containers()?;
-        let listed = clients.clock.now();
+        let Listing { containers: all, at: listed, .. } = match &mut earlier {
+            Some(it) => {
+                Listing::refresh(&mut it.listing, clients, &failing.id, setting.times.changed)?
+            }
+            None => Listing::read(clients)?,
+        };
         // A neighbour that got a signal since the change may be shutting down, however long it has
         // been up. An orphan that renew has stopped is not coming back, so it excuses nothing.
         let mut suspects = around(&all, failing, &setting.key);

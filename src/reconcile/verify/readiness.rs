@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::idleness::Idleness;
+use super::listing::Listing;
 use crate::clients::Clients;
 use crate::decide::verdict::readiness::{Check, Ports, Proof, Readiness};
 use crate::docker::engine::{ContainerId, Inspected};
@@ -66,6 +67,7 @@ pub(super) struct ReadinessHistory {
     /// The neighbours that have had their first poll.
     seen: BTreeSet<Start>,
     pub idleness: Idleness,
+    pub listing: Option<Listing>,
 }
 
 impl ReadinessHistory {
