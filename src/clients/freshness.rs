@@ -10,6 +10,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_poll::{EnginePoll, LatestEnginePoll};
 use crate::decide::timing::scheduler::Request;
+use crate::git::worktree::comparison::Comparison;
 use crate::sys::exec::{Done, Exec, ExecError, Job};
 use crate::sys::time::clock::Clock;
 
@@ -38,6 +39,16 @@ pub enum Freshness {
     Own,
 }
 
+/// The look at the working tree that the pass which fetched a commit leaves to the services that it touches.
+#[derive(Clone)]
+pub(crate) struct HeadStart {
+    pub comparison: Arc<Comparison>,
+    /// The monotonic time of the request to the remote. The look is no older.
+    pub asked: Duration,
+    /// The monotonic time from which a pass looks for itself.
+    pub until: Duration,
+}
+
 /// The part of one pass in its round. By default it shares nothing.
 #[derive(Default)]
 pub struct Sharing {
@@ -49,6 +60,8 @@ pub struct Sharing {
     pub no_programs: NoPrograms,
     /// Set once the round has shown that files of its service differ from the target.
     pub(crate) is_touched: Cell<bool>,
+    /// What the round has for such a service. The pass uses it once.
+    pub(crate) head_start: Cell<Option<HeadStart>>,
     /// The services that were queued before its service, and have let it go first.
     pub(crate) overtaken: Vec<String>,
     /// The services whose `env_command` this pass has run itself.

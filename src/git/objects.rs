@@ -1,6 +1,7 @@
 //! Reads commits and files from the object store. Never touches the working tree.
 
 pub(super) mod attributes;
+pub(super) mod description;
 pub(crate) mod ending;
 pub(super) mod listing;
 pub(super) mod names;
@@ -14,8 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
-
-use chrono::{DateTime, Utc};
 
 use super::handle::Git;
 use crate::maps::IntoMap;
@@ -145,25 +144,6 @@ impl Git<'_> {
         Ok(done.ok().then_some(done.stdout))
     }
 
-    /// Returns the author of a commit and the first line of its message.
-    ///
-    /// # Errors
-    /// When git cannot read it.
-    pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
-        self.caption(commit).map(|caption| (caption.author, caption.subject))
-    }
-
-    /// The same, with the time of the commit.
-    pub(crate) fn caption(&self, commit: &str) -> Result<Caption, Problem> {
-        // `git show` looks for renames, for which a partial clone downloads files.
-        let args = ["log", "-1", "--no-show-signature", "--format=%ct%x00%an%x00%s", commit, "--"];
-        let text = self.check(&args)?.text();
-        let mut parts = text.trim_end().splitn(3, '\0').map(str::to_owned);
-        let [seconds, author, subject] = std::array::from_fn(|_| parts.next().unwrap_or_default());
-        let at = seconds.parse().ok().and_then(|seconds| DateTime::from_timestamp(seconds, 0));
-        Ok(Caption { author, subject, at })
-    }
-
     /// The last commits up to this one, or of a range, that changed any of these paths, newest first.
     ///
     /// # Errors
@@ -279,14 +259,6 @@ impl Git<'_> {
             _ => Ok(None),
         }
     }
-}
-
-/// What people know a commit by.
-#[derive(Default)]
-pub(crate) struct Caption {
-    pub author: String,
-    pub subject: String,
-    pub at: Option<DateTime<Utc>>,
 }
 
 /// Records of `<oid> <type> <size>\n<content>\n`; a missing object is `<oid> missing\n`.

@@ -1,6 +1,7 @@
 //! The working tree: how it differs from a commit, and moving it to another without losing local work.
 
 pub mod checkout;
+pub(crate) mod comparison;
 pub mod differences;
 pub mod filtered;
 pub mod fingerprint;

@@ -109,6 +109,8 @@ pub struct ResolverMemory {
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
     /// The stack folders of the commit, if the configuration was loaded with other ones.
     pub(crate) newer_folders: BTreeMap<String, StackFolder>,
+    /// The ids of the mounted files and folders in which earlier models have found no LFS pointer.
+    without_pointers: RefCell<BTreeSet<String>>,
     /// The results of `env_command` by service, and of `decrypt_command` by service and file.
     env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
@@ -202,6 +204,15 @@ impl<'a> Resolver<'a> {
     pub fn reuse_version(&self, earlier: &Resolved) {
         if earlier.compose == self.compose.executable() {
             self.memory.version.get_or_init(|| earlier.compose_version.clone());
+        }
+    }
+
+    /// Saves reading the mounted files again that an `earlier` result for the stack has read. The key
+    /// shows that the same files were checked out. A folder keeps its id without its submodules.
+    pub(crate) fn reuse_mounts(&self, earlier: &Resolved, spec: &StackSpec, env: &Env) {
+        if !self.git.follows_submodules() && earlier.key == self.key(spec, env) {
+            let small = earlier.sources.iter().filter(|(path, _)| !earlier.large.contains(*path));
+            self.memory.without_pointers.borrow_mut().extend(small.map(|(_, id)| id.clone()));
         }
     }
 
@@ -408,6 +419,7 @@ impl<'a> Resolver<'a> {
         }
         let of_root = if mounted.has_root { export.top_level() } else { Vec::new() };
         let remote = self.repository.map(|repository| repository.remote);
+        export.know_without_pointers(&self.memory.without_pointers.borrow());
         let large = export.prepare_mounts(self.git, remote, mounted.all.iter().chain(&of_root))?;
         Ok((mounted, large))
     }

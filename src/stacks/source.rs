@@ -17,6 +17,7 @@ mod outlines;
 pub mod path_owners;
 pub mod pushed;
 pub mod repository;
+mod start;
 pub mod target;
 mod torn;
 pub mod tree_diff;

@@ -161,6 +161,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "git/handle.rs",
             "git/discovery.rs",
             "git/worktree/partial_checkout.rs",
+            "git/worktree/position.rs",
             "config/sections/notify.rs",
             "notices/preset.rs",
             "push/host/keys.rs",

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::image::LABEL;
 use super::process::{Output, Running, run};
+use super::wrappers::Started;
 use super::{Sandbox, wait_for};
 
 const PROJECT: &str = "com.docker.compose.project";
@@ -295,6 +296,21 @@ impl Sandbox {
         });
         renew.kill_with(&[up.pid]);
         std::fs::remove_file(&self.wrappers.block_up).expect("to remove it");
+    }
+
+    /// The arguments of each git process that renew starts between `begin` and its next `compose up`.
+    pub fn git_calls_before_up(&self, begin: impl FnOnce()) -> Vec<String> {
+        let log = self.records_git_calls();
+        self.forget_started();
+        std::fs::write(&log, "").expect("a file");
+        std::fs::write(&self.wrappers.block_up, "").expect("a file");
+        begin();
+        let is_up = |one: &Started| one.line.contains(" up ");
+        wait_for("compose up", 300, || self.started().into_iter().find(is_up));
+        let calls = std::fs::read_to_string(&log).expect("the log");
+        std::fs::remove_file(&self.wrappers.block_up).expect("to remove it");
+        std::fs::remove_file(self.wrappers.bin_dir.join("git")).expect("to remove it");
+        calls.lines().map(str::to_owned).collect()
     }
 
     /// The properties of a compose service that a rollback must restore.

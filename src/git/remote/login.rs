@@ -4,6 +4,7 @@
 //! changes no configuration.
 
 use std::ffi::OsStr;
+use std::path::PathBuf;
 
 use super::remote_url::{Transport, has_login, transport_of, user_of};
 use crate::git::handle::{Git, Token};
@@ -69,11 +70,14 @@ pub(in crate::git) fn remote_argument<'s, S: AsRef<OsStr>>(
 
 /// Returns true if a configuration file has a URL with a login, or includes another file.
 pub(in crate::git) fn may_have_login(git: &Git<'_>) -> bool {
-    git.config_files().iter().any(|path| {
-        let text = git.files().read(path, BYTES_MAX).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
-        text.to_ascii_lowercase().contains("[includ") || has_login(&text)
-    })
+    settings_text(git).is_none_or(|text| has_login(&text))
+}
+
+/// The text of git's configuration files, unless one of them includes another file.
+pub(super) fn settings_text(git: &Git<'_>) -> Option<String> {
+    let read = |path: PathBuf| git.files().read(&path, BYTES_MAX).unwrap_or_default();
+    let text = String::from_utf8_lossy(&git.config_files().map(read).join(&b'\n')).into_owned();
+    (!text.to_ascii_lowercase().contains("[includ")).then_some(text)
 }
 
 /// Splits a URL into the address without its login, and the settings that supply the login. A user

@@ -1,6 +1,27 @@
 //! Finds the pages of a repository's commits at its forge, from the address of the remote.
 
+use std::sync::Mutex;
+
+use super::access::url_of;
+use super::login::settings_text;
+use crate::git::handle::Git;
+use crate::sys::sha256::sha256;
+use crate::sys::threads::mutex::locked;
 use crate::text::url::UrlParts;
+
+/// The [`commit_pages`] of a remote of the clone. Git is asked again only if its settings have changed.
+pub(crate) fn pages_of(git: &Git<'_>, remote: &str) -> Option<String> {
+    static LAST: Mutex<Option<(String, Option<String>)>> = Mutex::new(None);
+    let top = git.top().display();
+    let key = settings_text(git).map(|text| sha256(&format!("{top}\0{remote}\0{text}")));
+    if let Some((_, pages)) = locked(&LAST).clone().filter(|(known, _)| Some(known) == key.as_ref())
+    {
+        return pages;
+    }
+    let pages = commit_pages(&url_of(git, remote).ok()?);
+    *locked(&LAST) = key.map(|key| (key, pages.clone()));
+    pages
+}
 
 /// The address to which the id of a commit is appended. It has no user, password or query. A remote over ssh
 /// is taken to have its pages on the same host; a path or an alias of ssh has none.

@@ -1,5 +1,7 @@
 //! The commit and the branch that a working tree has checked out. Changes nothing.
 
+use std::path::Path;
+
 use chrono::{DateTime, Utc};
 
 use crate::git::handle::Git;
@@ -67,6 +69,42 @@ pub fn read(git: &Git<'_>, remote: &str, branch: &str) -> Result<TreePosition, P
         upstream,
         branch: branch.to_owned(),
     })
+}
+
+/// Like [`read`], after a fetch. The one process also reads all else that is asked of a new commit.
+pub(crate) fn read_fetched(
+    git: &Git<'_>,
+    remote: &str,
+    branch: &str,
+) -> Result<TreePosition, Problem> {
+    described(git, remote, branch).map_or_else(|| read(git, remote, branch), Ok)
+}
+
+/// The position of a tree that is on `branch` and has nothing unusual or damaged.
+fn described(git: &Git<'_>, remote: &str, branch: &str) -> Option<TreePosition> {
+    let local = format!("refs/heads/{branch}");
+    first_line(git, &git.git_dir.join("HEAD")).filter(|it| *it == format!("ref: {local}"))?;
+    let (head, upstream) = (loose_id(git, &local)?, fetched_id(git, remote, branch)?);
+    let [head_tree, upstream_tree] = [&head, &upstream].map(|id| format!("{id}^{{tree}}"));
+    let found = git.read_descriptions(&[&head, &head_tree, &upstream, &upstream_tree]).ok()?;
+    let commit = |id: &str| found.iter().map(|it| &it.commit).find(|it| it.id == id).cloned();
+    let upstream = Some(commit(&upstream)?);
+    Some(TreePosition { head: commit(&head)?, before: None, upstream, branch: local })
+}
+
+/// The id that the last fetch has stored, if that can be told without a process.
+pub(crate) fn fetched_id(git: &Git<'_>, remote: &str, branch: &str) -> Option<String> {
+    loose_id(git, &format!("refs/remotes/{remote}/{branch}"))
+}
+
+/// The id in the file of a reference, which goes before one in `packed-refs` (gitrepository-layout(5)).
+fn loose_id(git: &Git<'_>, reference: &str) -> Option<String> {
+    first_line(git, &git.common_dir().join(reference)).filter(|line| is_id(line))
+}
+
+fn first_line(git: &Git<'_>, path: &Path) -> Option<String> {
+    let text = String::from_utf8(git.files().read(path, 4096).ok()?).ok()?;
+    text.lines().next().map(str::to_owned)
 }
 
 /// The time of the commit that is checked out, by its committer's clock.

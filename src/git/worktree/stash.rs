@@ -10,8 +10,10 @@ use super::differences;
 use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
 use super::worktree_hash::{self, DiskHash};
+use crate::git::fast_forward::is_ancestor;
 use crate::git::flush;
 use crate::git::handle::Git;
+use crate::git::objects::description::is_known_parent;
 use crate::git::objects::{Blob, Commit};
 use crate::git::push::incoming::PUSHED_REFS;
 use crate::git::submodules::connected::StoreLink;
@@ -85,7 +87,7 @@ pub fn local_work(git: &Git<'_>, moves: &Moves<'_>) -> Result<LocalWork, Problem
 /// The commits that are checked out and that the target does not contain.
 fn local_commits(git: &Git<'_>, moves: &Moves<'_>) -> Result<Vec<String>, Problem> {
     let [head, target] = [&moves.from.head.id, &moves.target.id];
-    if head == target || git.run(&["merge-base", "--is-ancestor", head, target])?.ok() {
+    if is_known_parent(head, target) || is_ancestor(git, head, target)? {
         return Ok(Vec::new());
     }
     let range = format!("{target}..{head}");
@@ -220,11 +222,13 @@ fn edited_paths(
         false => differences::raw_diff(git, &["--cached", &moves.from.head.id])?,
     };
     let staged: BTreeSet<&OsStr> = staged.iter().map(|line| line.name.as_os_str()).collect();
-    let unread: Vec<(&OsStr, &Blob)> = tracked
+    let mut unread: Vec<(&OsStr, &Blob)> = tracked
         .iter()
         .filter(|(change, indexed)| cached_hash(git, change, indexed).is_none())
         .map(|(change, indexed)| (change.name.as_os_str(), *indexed))
         .collect();
+    let committed = committed_as_they_are(git, moves, &unread)?;
+    unread.retain(|(name, _)| !committed.contains(name));
     let disk = worktree_hash::hash_paths(git, &unread)?;
     let mut sought = Vec::new();
     for (change, indexed) in tracked {
@@ -238,6 +242,23 @@ fn edited_paths(
     }
     let edited = uncommitted(git, moves, &sought)?;
     Ok(edited.into_iter().map(|name| name.to_string_lossy().into_owned()).collect())
+}
+
+/// Selects the `files` whose very bytes some commit has, although they are not the given blob. That is the
+/// usual state of a file that is about to move, and git need not hash it.
+fn committed_as_they_are<'n>(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    files: &[(&'n OsStr, &Blob)],
+) -> Result<BTreeSet<&'n OsStr>, Problem> {
+    let mut ids = Vec::new();
+    for (name, blob) in files {
+        let id = worktree_hash::raw_id(git, name, blob).filter(|id| *id != blob.oid);
+        ids.extend(id.map(|id| (id, *name)));
+    }
+    let sought = Vec::from_iter(ids.iter().map(|(id, name)| (id, *name)));
+    let edited = uncommitted(git, moves, &sought)?;
+    Ok(ids.into_iter().map(|(_, name)| name).filter(|name| !edited.contains(name)).collect())
 }
 
 /// Returns the hash taken during the comparison with the target, if it also applies to a comparison

@@ -7,11 +7,15 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::git::handle::Git;
+use crate::git::objects::object_format::ObjectFormat;
 use crate::git::objects::{Blob, FILE, LINK};
 use crate::problem::Problem;
 use crate::problem::foreign::git::GitMessage;
 use crate::sys::disk::files::Need;
 use crate::sys::disk::fs::Stamp;
+
+/// A larger file is left to git, which streams it.
+const SMALL_BYTES: u64 = 1 << 20;
 
 /// Hashing with or without the line-ending conversion and filters of git attributes.
 #[derive(Debug, Clone, Copy)]
@@ -71,11 +75,28 @@ pub(super) fn hash_paths<'p>(
             Ok(_) | Err(_) => {}
         }
     }
-    let mut found = hash_regular_files(git, files)?;
+    let (mut found, mut others) = (BTreeMap::new(), Vec::new());
+    for (name, expected, stamp) in files {
+        match raw_id(git, name, expected).filter(|oid| *oid == expected.oid) {
+            Some(oid) => _ = found.insert(name, DiskHash { oid, stamp }),
+            None => others.push((name, expected, stamp)),
+        }
+    }
+    found.extend(hash_regular_files(git, others)?);
     add_links(git, &links, &mut found)?;
     Ok(found)
 }
 
+/// The id that a small regular file has as it is, unconverted, in the object format of another blob. It
+/// takes no process. Git refuses to fetch either half of a SHA-1 collision, so an equal id is proof.
+pub(super) fn raw_id(git: &Git<'_>, name: &OsStr, like: &Blob) -> Option<String> {
+    let path = git.top.join(name);
+    path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
+    let content = git.files().read(&path, SMALL_BYTES).ok()?;
+    Some(ObjectFormat::of_id(&like.oid).blob_id(&content))
+}
+
+/// Lets git hash files, as it would store them.
 fn hash_regular_files<'p>(
     git: &Git<'_>,
     files: Vec<(&'p OsStr, &Blob, Option<Stamp>)>,

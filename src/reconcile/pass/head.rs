@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use crate::answers;
 use crate::config::{self, Service};
-use crate::git::{self, Commit};
+use crate::git::Commit;
+use crate::git::remote::web;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -80,8 +81,10 @@ fn duty(service: &Service) -> Duty {
 fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head {
     let caption = cx.git.caption(&newest.id).unwrap_or_default();
     let repo = &cx.config.repo;
-    let remote =
-        repo.url.clone().or_else(|| git::remote::access::url_of(cx.git, &repo.remote).ok());
+    let commit_pages = match &repo.url {
+        Some(url) => web::commit_pages(url),
+        None => web::pages_of(cx.git, &repo.remote),
+    };
     let config_text = config_in_target(cx);
     let config_error = match &config_text {
         Ok(Some(text)) => config::parse_in_tree(text, &cx.config.path).err(),
@@ -104,7 +107,7 @@ fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head 
         subject: headline(&caption.subject),
         author: headline(&caption.author),
         at: caption.at,
-        commit_pages: remote.and_then(|remote| git::remote::web::commit_pages(&remote)),
+        commit_pages,
         config_error: config_error
             .map(|_| "the configuration in this commit does not load".to_owned()),
         services: services.into_map(),

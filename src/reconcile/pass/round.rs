@@ -17,7 +17,9 @@
 //!
 //! A *requested* pass, such as one for a webhook, accepts only a poll that began after the request,
 //! since an older one could lack the announced commit. The services whose files that commit changes
-//! are *touched*. They go first, and the other requested passes wait a moment.
+//! are *touched*. They go first, and the other requested passes wait a moment. In that moment a
+//! touched pass takes over the comparison of the working tree, and so goes on as if it had fetched
+//! the commit itself. Like any pass, it reads each file again before it replaces it.
 //!
 //! `clients.round` is not the `Round`. It is the part that one pass has in it, and says above all
 //! how fresh the facts of that pass are: `Shared` if it runs on the poll of another, `Local` if it
@@ -32,11 +34,12 @@ use chrono::{DateTime, Local, Utc};
 
 use crate::clients::Clients;
 use crate::clients::engine_poll::LatestEnginePoll;
-use crate::clients::freshness::{Freshness, NoPrograms};
+use crate::clients::freshness::{Freshness, HeadStart, NoPrograms};
 use crate::config::{Config, Service};
 use crate::decide::timing::schedule::Schedule;
 use crate::decide::timing::scheduler::Trigger;
 use crate::docker::compose::Compose;
+use crate::git::worktree::comparison::Comparison;
 use crate::git::{FetchOutcome, Git};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -67,7 +70,7 @@ const TURN_MAX: Duration = Duration::from_millis(10);
 
 /// How long the passes that a webhook has begun leave the workers and the engine to the services
 /// that its commit has touched. The scheduler holds back the passes that have not begun.
-const GIVE_WAY: Duration = Duration::from_secs(1);
+const GIVE_WAY: Duration = Duration::from_secs(2);
 
 /// Receives the services whose files a fetch has changed.
 type OnTouched = Arc<dyn Fn(Vec<String>) + Send + Sync>;
@@ -127,6 +130,8 @@ struct RepositoryPoll {
     began: Duration,
     /// The monotonic time until which the services that a fetch has touched go first.
     touched_first_until: Duration,
+    /// What those services take over until then.
+    comparison: Option<Arc<Comparison>>,
     fetch_error: Option<Problem>,
     /// The stored target. A push or a `renew sync` that chooses another one outdates this poll.
     stored_head: Option<(String, String)>,
@@ -147,6 +152,11 @@ impl RepositoryPoll {
     fn touches(&self, service: &str) -> bool {
         let mut changes = self.choice.differences.iter().flat_map(|all| all.iter());
         changes.any(|change| self.ownership.uses(service, &change.path))
+    }
+
+    fn head_start(&self) -> Option<HeadStart> {
+        let comparison = self.comparison.clone()?;
+        Some(HeadStart { comparison, asked: self.began, until: self.touched_first_until })
     }
 }
 
@@ -221,6 +231,7 @@ impl Round {
         // A touched service most likely has work, so a run on the shared poll would be wasted.
         if sharing.requested_at().is_some() && poll.touches(name) {
             sharing.is_touched.set(true);
+            sharing.head_start.set(poll.head_start());
             return None;
         }
         Some(poll)
@@ -291,6 +302,7 @@ impl Round {
         let Ok(choice) = cx.worktree.remaining() else { return self.withdraw() };
         let mut poll = RepositoryPoll {
             touched_first_until: Duration::ZERO,
+            comparison: None,
             answered: fetched.answered,
             began: fetched.asked.min(locked_at),
             fetch_error: fetched.outcome.clone().err(),
@@ -310,6 +322,7 @@ impl Round {
             let touched: Vec<String> = names.filter(|name| poll.touches(name)).collect();
             if !touched.is_empty() {
                 poll.touched_first_until = cx.clients.clock.monotonic() + GIVE_WAY;
+                poll.comparison = poll.choice.comparison(cx.config, cx.git).map(Arc::new);
             }
             report(touched);
         }

@@ -403,11 +403,9 @@ impl Pass {
         &mut self,
         cx: Context<'_>,
         request: &PassRequest<'_>,
-        mut running: Box<Running>,
+        running: Box<Running>,
     ) -> Resumable<Synced> {
         let clients = cx.clients;
-        // The list of all files can be large, and is rarely needed after the first turn.
-        running.choice.listing = None;
         clients.remember_silence(running.silent.clone());
         if let (Some(round), [service]) = (&request.round, &request.services[..]) {
             round.skip_poll_if_touched(clients, service);
@@ -451,6 +449,9 @@ impl Pass {
         request: &PassRequest<'_>,
         mut running: Box<Running>,
     ) -> Resumable<Synced> {
+        // The list of all files can be large, and is rarely needed after the first turn. A pass that
+        // gave way has held it so far, for the touched services to share.
+        running.choice.listing = None;
         if let Some(wakeup) = running.runs.advance(&cx) {
             self.waiting = Some(Waiting::ForRuns(running, Box::new(cx.into_memory())));
             return Err(Halt::Wait(wakeup));

@@ -80,6 +80,8 @@ pub struct Export {
     folders: RefCell<BTreeSet<PathBuf>>,
     /// The real paths of the untracked files that are linked in.
     untracked: RefCell<Vec<PathBuf>>,
+    /// The ids of the files and folders that are known to hold no LFS pointer.
+    without_pointers: RefCell<BTreeSet<String>>,
     /// True once the export has every file that compose could read for any stack.
     is_wide: Cell<bool>,
     trail: Trail,
@@ -143,6 +145,7 @@ impl Export {
             state_dir: state_dir.to_path_buf(),
             folders: RefCell::default(),
             untracked: RefCell::default(),
+            without_pointers: RefCell::default(),
             is_wide: Cell::new(false),
             trail: Trail::default(),
             _space: space,

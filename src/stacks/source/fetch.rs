@@ -151,11 +151,11 @@ pub fn without_remote(clients: &Clients<'_>) -> Fetched {
     Fetched { outcome: Ok(FetchOutcome::Unchanged), answered: now, asked: now }
 }
 
-/// Returns true if the daemon has learned that the remote's branch is not at the commit which the
+/// The tip of the remote's branch, if the daemon has learned that it is not the commit which the
 /// last pass chose to deploy.
-pub(super) fn has_news(clients: &Clients<'_>, repo: &Repo, state: &StateDir) -> bool {
+pub(super) fn news(clients: &Clients<'_>, repo: &Repo, state: &StateDir) -> Option<String> {
     let tip = usable_answer(clients, repo).and_then(|(answer, _)| answer.tip.ok());
-    tip.is_some_and(|tip| commits::head(state).is_some_and(|(head, _)| head != tip))
+    tip.filter(|tip| commits::head(state).is_some_and(|(head, _)| head != *tip))
 }
 
 /// Returns true if this pass needs an answer of the remote, and has none that it may use.

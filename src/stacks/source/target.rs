@@ -22,17 +22,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::clean_tree;
-use super::fetch::{self, Fetched};
+use super::fetch::Fetched;
 use super::formerly_tracked::FormerlyTracked;
 use super::open::open;
-use super::pushed::{self, PUSH_TRIGGER};
+use super::pushed;
 use super::repository::Repository;
+use super::start::{self, Start};
 use super::validate::{CheckedListing, check_commit};
 use crate::clients::Clients;
 use crate::config::{Config, FILE_BYTES_MAX};
 use crate::decide::next_command::NextCommand;
-use crate::git::{self, AllowedSigners, Commit, FetchOutcome, Git, Move, TreePosition};
+use crate::git::worktree::comparison::Comparison;
+use crate::git::{self, AllowedSigners, Commit, Git, Move, TreePosition};
 use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::state::StateDir;
 use crate::state::repository::commits;
@@ -86,6 +87,16 @@ impl TargetChoice {
         Ok(TargetChoice { formerly_tracked, ..choice })
     }
 
+    /// The position and the differences for another pass, unless some file belongs to the host.
+    pub(crate) fn comparison(&self, config: &Config, git: &Git<'_>) -> Option<Comparison> {
+        let is_plain = self.target == self.position.head
+            && self.kept.as_ref()?.is_empty()
+            && self.formerly_tracked.leaving.is_empty();
+        let branch = (&*config.repo.remote, &*config.repo.branch);
+        is_plain
+            .then(|| Comparison::new(git, branch, &self.position, self.differences.as_ref()?))?
+    }
+
     /// Makes `fallback` the target, with `refused` as the reason. Without a fallback, fails with
     /// it.
     fn from_fallback(
@@ -123,38 +134,11 @@ pub fn fetch_and_choose(
     repository: &Repository<'_>,
     lock: &Lock,
 ) -> Result<(TargetChoice, Fetched), Problem> {
-    let repo = &config.repo;
-    let (remote, branch) = (&repo.remote, &repo.branch);
-    let read_position =
-        || repository.with_repair(lock, |git| git::worktree::position::read(git, remote, branch));
-    // Try the shortcut for a clean, up-to-date ("settled") tree only if no checkout is expected.
-    // One is expected if files of the service are known to differ from the target (`is_touched`),
-    // or the remote has a new commit. The proof may take a walk over all files, and a tree that has
-    // to move is walked anyway.
-    let has_to_move = clients.round.is_touched.get() || fetch::has_news(clients, repo, state);
-    let settled =
-        if has_to_move { None } else { clean_tree::position(config, state, repository.git) };
-    let was_settled = settled.is_some();
-    let mut position = settled.map_or_else(read_position, Ok)?;
-    // Do not fetch in the pass of a `renew push`, or on a host that follows only pushes.
-    let fetches = clients.trigger != PUSH_TRIGGER
-        && (pushed::has_upstream(config, &position)
-            || pushed::follows_branch(config, repository.git)?);
-    let fetched = match fetches {
-        true => fetch::fetch(clients, repo, (repository, lock), position.upstream.as_ref()),
-        false => fetch::without_remote(clients),
-    };
-    if clients.cancel.is_set() {
-        return Err(Problem::interrupted());
-    }
-    if fetched.outcome == Ok(FetchOutcome::Fetched) {
-        position = read_position()?;
-    }
-    check_branch(repository.git, &position, branch)?;
+    let (Start { position, differences }, fetched) =
+        start::fetch(clients, config, state, repository, lock)?;
+    check_branch(repository.git, &position, &config.repo.branch)?;
     // `upstream` is the commit of the remote branch at the last fetch.
     let wanted = position.upstream.as_ref().unwrap_or(&position.head);
-    // A settled tree does not differ from its own HEAD.
-    let differences = (was_settled && *wanted == position.head).then(Vec::new);
     let choice = repository.with_repair(lock, |git| {
         choose(config, state, git, &position, wanted.clone(), differences.clone())
     });

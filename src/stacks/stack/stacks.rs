@@ -119,10 +119,13 @@ impl Stacks {
                     && (service.contained.is_none() || cached.reached.is_some())
                     && is_current(resolver, cached, &spec, &env, now)
             };
-            let result = match (&obstacle, cached.filter(is_valid)) {
+            let result = match (&obstacle, cached) {
                 (Some(problem), _) => Err(problem.clone()),
-                (None, Some(cached)) => Ok(cached),
-                (None, None) => {
+                (None, Some(cached)) if is_valid(&cached) => Ok(cached),
+                (None, outdated) => {
+                    if let Some(outdated) = &outdated {
+                        resolver.reuse_mounts(outdated, &spec, &env);
+                    }
                     let place = CachePlace { service, index, state, lock };
                     let compose = || run_compose(service, &spec, &env, resolver, clients);
                     place.fill(clients, resolver, &is_valid, &compose)

@@ -42,8 +42,16 @@ impl Host {
 
     /// Sends a webhook. Returns the results of its runs as `NAME RESULT`, in the order of their start.
     fn deliver(&self, body: &str) -> Vec<String> {
-        let before = self.sandbox.last_runs().expect("a status");
+        self.results_of(|| self.send(body))
+    }
+
+    fn send(&self, body: &str) {
         assert_eq!(ask(self.address, "POST /hook", &signature(body), body).status, 202);
+    }
+
+    fn results_of(&self, request: impl FnOnce()) -> Vec<String> {
+        let before = self.sandbox.last_runs().expect("a status");
+        request();
         wait_for("a run of every service", 300, || {
             self.sandbox
                 .last_runs()
@@ -82,6 +90,43 @@ fn services_share_one_fetch_and_one_look_that_are_newer_than_the_request() {
     fs::remove_file(&file).expect("a local edit");
     host.deliver("3");
     assert!(file.exists());
+}
+
+#[test]
+fn at_most_fifteen_git_processes_come_before_the_compose_up_of_a_bump() {
+    let Some(host) = Host::settled(2) else { return };
+    let sandbox = &host.sandbox;
+    sandbox.commit(&[("SANDBOX-5/conf/site.txt", "A mounted file")], "A folder");
+    let mut tries = Vec::new();
+    // The first bump has more to read, and on a busy machine the head start may run out.
+    let is_met = (0..8).any(|version| {
+        let rest = format!("{ALONE}\n    hostname: v{version}\n    volumes: ['./conf:/conf:ro']");
+        push(sandbox, LAST, &rest);
+        let send = || host.send(&version.to_string());
+        host.results_of(|| tries.push(sandbox.git_calls_before_up(send)));
+        assert_eq!(sandbox.container("web5")["Config"]["Hostname"], format!("v{version}"));
+        tries[version].len() <= 15
+    });
+    assert!(is_met, "{:#?}", tries.last());
+}
+
+#[test]
+fn an_edit_that_comes_after_the_look_of_another_service_is_saved() {
+    let Some(host) = Host::settled(1) else { return };
+    let sandbox = &host.sandbox;
+    let (wrapper, file) = (sandbox.root().join("bin/git"), sandbox.fill("SANDBOX-5/compose.yaml"));
+    let edit = format!(
+        "case \"$*\" in *'renew: follow'*) echo '# by hand' >>'{}' ;; esac\nexec ",
+        sandbox.host.join(&file).display()
+    );
+    let script = fs::read_to_string(&wrapper).expect("the wrapper");
+    fs::write(&wrapper, script.replacen("exec ", &edit, 1)).expect("a wrapper");
+    push(sandbox, LAST, "network_mode: bridge");
+    assert_eq!(host.deliver("1")[..2], ["s0 ok", "s5 changed"]);
+    assert_eq!(sandbox.container("web5")["HostConfig"]["NetworkMode"], "bridge");
+    let saved = ["for-each-ref", "--format=%(refname)", "refs/renew/saved"];
+    let saved = format!("{}:{file}", sandbox.git(&sandbox.host, &saved));
+    assert!(sandbox.git(&sandbox.host, &["show", &saved]).ends_with("# by hand"));
 }
 
 #[test]

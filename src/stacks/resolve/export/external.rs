@@ -51,12 +51,16 @@ impl Export {
         // `large` has the mounted paths with LFS files, and `first` one such file to name in an
         // error.
         let (mut large, mut first) = (BTreeSet::new(), None);
+        let known = self.without_pointers.borrow();
         for path in mounted {
             // This tries the checkout filters below the path, so that the next check knows which
             // fail.
             self.filters.probe(git, Path::new(path))?;
             self.check_available(path)?;
             self.refuse_submodule(Path::new(path))?;
+            if self.listing.entry(path).is_some_and(|it| known.contains(it.oid)) {
+                continue;
+            }
             if let Some(file) = self.first_lfs_pointer(git, path)? {
                 // A submodule keeps its LFS files in the storage of another repository.
                 if self.listing.submodule_of(&file).is_some() {
@@ -73,6 +77,11 @@ impl Export {
             git::worktree::lfs::fetch(git, remote, &self.commit.id, &large)?;
         }
         Ok(large)
+    }
+
+    /// Spares [`Export::prepare_mounts`] the search for LFS files in the files and folders with these ids.
+    pub(in crate::stacks::resolve) fn know_without_pointers(&self, ids: &BTreeSet<String>) {
+        self.without_pointers.borrow_mut().clone_from(ids);
     }
 
     /// The entries of the root folder that get checked out.
