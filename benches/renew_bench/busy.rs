@@ -1,5 +1,6 @@
-//! A first start of 40 stacks and their bumps, on a host that has 80 other containers. Each stack has a
-//! published port and a writable folder, and its image is on the host already.
+//! A first start of 40 stacks, their bumps and a bad version, on a host that has 80 other containers. The
+//! remote is reached over HTTP, and the stacks are discovered and have the default settings. Each has a
+//! published port and mounts 25 files, and its image is on the host already.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -11,7 +12,7 @@ use serde_json::json;
 use crate::change::{STACK, until_answered};
 use crate::hook::{self, MORE};
 use crate::host::{Host, by_hand, path};
-use crate::support::{free_address, wait_for};
+use crate::support::{GitServer, free_address, wait_for};
 use crate::table::Table;
 
 const STACKS: usize = 40;
@@ -20,21 +21,23 @@ const UNRELATED: usize = 80;
 const BUDGET: f64 = 1.3;
 
 pub fn measure(table: &mut Table) {
-    let Some(host) = Host::open(STACKS, 1) else { return };
+    let Some(mut host) = Host::open(STACKS, 1) else { return };
+    host.server = GitServer::over_http(&host.sandbox);
     let sandbox = &host.sandbox;
     let idle = json!({ "image": "IMAGES/web:1", "network_mode": "bridge", "scale": UNRELATED });
     let crowd = json!({ "name": "SANDBOX-crowd", "services": { "idle": idle } });
     sandbox.write("crowd.yaml", &sandbox.fill(&crowd.to_string()));
-    by_hand(sandbox.root(), "docker compose -f crowd.yaml up -d");
+    by_hand(sandbox, sandbox.root(), "docker compose -f crowd.yaml up -d");
     let addresses = push(&host);
 
     let typed = first_start(&host, &addresses, &|| {
-        (0..STACKS).for_each(|n| by_hand(&host.folder(n), "docker compose up -d"));
+        (0..STACKS).for_each(|n| by_hand(sandbox, &host.folder(n), "docker compose up -d"));
     });
     table.time("first start of 40 stacks beside 80 containers: by hand", typed);
     let by_daemon = || {
         let daemon = sandbox.start_renew(["run"]);
-        let has_run = |n| sandbox.state().join(format!("history/s{n}.json")).exists();
+        let history = |n| sandbox.fill(&format!("history/SANDBOX-{n}.json"));
+        let has_run = |n| sandbox.state().join(history(n)).exists();
         wait_for("a run of every service", 280, || (0..STACKS).all(has_run).then_some(()));
         daemon.terminate();
         daemon.finish().expect(0);
@@ -45,7 +48,8 @@ pub fn measure(table: &mut Table) {
         ("the daemon", "@yearly", &by_daemon),
         ("the daemon, with a schedule of ten seconds", "@every 10s", &by_daemon),
     ] {
-        host.configure(STACKS, &json!({ "schedule": schedule }));
+        host.configure(0, &json!({ "schedule": schedule }));
+        sandbox.amend_config(|config| config["services"] = json!([{ "discover": "*" }]));
         let time = first_start(&host, &addresses, start);
         table.time(format!("  {name}"), time);
         table.ratio("    times by hand", time, typed, Some(BUDGET));
@@ -59,7 +63,7 @@ fn push(host: &Host) -> Vec<SocketAddr> {
     let mut files = Vec::new();
     for (n, address) in addresses.iter().enumerate() {
         let text = STACK.replace("VERSION", "1").replace("ADDRESS", &address.to_string());
-        files.push((path(n), text + &MORE.replace(":ro", "")));
+        files.push((path(n), text + MORE));
         let mounted = |file| path(n).replace("compose.yaml", &format!("conf/{file}.txt"));
         files.extend((0..25).map(|file| (mounted(file), format!("{n} {file}\n"))));
     }

@@ -77,7 +77,7 @@ fn compare(
     let (mut ours, mut theirs) = ((Vec::new(), Vec::new()), (Vec::new(), Vec::new()));
     for round in 0..ROUNDS {
         ours.extend([deploy(2 * round + 1, &sync)]);
-        theirs.extend([deploy(2 * round + 2, &|| by_hand(&sandbox.host, command))]);
+        theirs.extend([deploy(2 * round + 2, &|| by_hand(sandbox, &sandbox.host, command))]);
     }
     for (what, ours, theirs, budget) in [
         ("push to answering container", ours.0, theirs.0, Some(budget)),

@@ -59,7 +59,7 @@ fn costs(table: &mut Table, stacks: usize) -> Option<Costs> {
     };
     let folder = host.folder(0);
     let costs = Costs {
-        by_hand: mean(&bump, &|| by_hand(&folder, BY_HAND)),
+        by_hand: mean(&bump, &|| by_hand(sandbox, &folder, BY_HAND)),
         bump: mean(&bump, &sync),
         readme: mean(&readme, &sync),
         settled: cpu::mean(ROUNDS, &sync),

@@ -101,6 +101,7 @@ impl Site {
         sandbox.commit(&files, "The stacks");
         sandbox.host_pull();
         by_hand(
+            sandbox,
             &sandbox.host,
             r#"for stack in */; do (cd "$stack" && docker compose up -d); done"#,
         );

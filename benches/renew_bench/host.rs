@@ -61,9 +61,11 @@ pub fn fetch_time(sandbox: &Sandbox) -> Duration {
     cpu::mean(100, &|| run(Command::new("git").args(args).current_dir(&sandbox.host)))
 }
 
-/// Runs commands as an operator would type them.
-pub fn by_hand(dir: &Path, script: &str) {
-    run(Command::new("sh").args(["-ec", script]).current_dir(dir));
+/// Runs commands as an operator would type them, with the same compose that renew gets.
+pub fn by_hand(sandbox: &Sandbox, dir: &Path, script: &str) {
+    let mut shell = Command::new("sh");
+    shell.env("DOCKER_CONFIG", sandbox.root().join("docker"));
+    run(shell.args(["-ec", script]).current_dir(dir));
 }
 
 fn run(command: &mut Command) {

@@ -104,7 +104,7 @@ impl Site {
     }
 
     fn by_hand(&self, stack: usize, script: &str) {
-        by_hand(&self.host.folder(stack), script);
+        by_hand(&self.host.sandbox, &self.host.folder(stack), script);
     }
 
     fn bump_by_hand(&self) -> Duration {

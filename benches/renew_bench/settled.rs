@@ -37,7 +37,7 @@ pub fn measure(table: &mut Table) {
         assert_eq!(report["services"][0]["result"], expected, "{report}");
     }
     let sync = || drop(sandbox.renew(["sync"]).expect(0));
-    let script = || by_hand(&sandbox.host, SCRIPT);
+    let script = || by_hand(&sandbox, &sandbox.host, SCRIPT);
 
     let (mut syncs, mut fetches, mut scripts) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..SAMPLES {

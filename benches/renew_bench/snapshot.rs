@@ -46,7 +46,7 @@ pub fn measure(table: &mut Table) {
 
 /// Returns the times of renew, and those by hand.
 fn compare(sandbox: &Sandbox, disk: &Path) -> (Vec<Duration>, Vec<Duration>) {
-    by_hand(disk, FILL);
+    by_hand(sandbox, disk, FILL);
     let data = disk.join("data").display().to_string();
     sandbox
         .config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "snapshot": [data] }]));
@@ -59,16 +59,19 @@ fn compare(sandbox: &Sandbox, disk: &Path) -> (Vec<Duration>, Vec<Duration>) {
         let stack = STACK.replace("TAG", &tag.to_string()).replace("DATA", &data);
         sandbox.commit(&[("compose.yaml", &stack)], "Another version");
         // Neither side pays for what the other has left unwritten.
-        by_hand(disk, "rm -rf by-hand; sync -f .");
+        by_hand(sandbox, disk, "rm -rf by-hand; sync -f .");
         sandbox.renew(["sync"]).expect(0);
-        by_hand(disk, "sync -f .");
+        by_hand(sandbox, disk, "sync -f .");
     };
     deploy(0);
     let round = |tag| {
         let (old, began) = (sandbox.ids()["web"][0].clone(), now());
         deploy(tag);
         let synced = fs::read_to_string(sandbox.root().join("synced")).expect("a snapshot");
-        (nanos(&synced) - stopped(sandbox, &old, began), timed(|| by_hand(disk, BY_HAND)).0)
+        (
+            nanos(&synced) - stopped(sandbox, &old, began),
+            timed(|| by_hand(sandbox, disk, BY_HAND)).0,
+        )
     };
     (1..=ROUNDS).map(round).unzip()
 }

@@ -16,7 +16,7 @@ const BY_HAND: &str = r#"for stack in */; do (cd "$stack" && docker compose up -
 
 pub fn measure(table: &mut Table) {
     for (stacks, each) in [(1, 12), (10, 3), (40, 1)] {
-        let typed = cost(stacks, each, &|sandbox| by_hand(&sandbox.host, BY_HAND));
+        let typed = cost(stacks, each, &|sandbox| by_hand(sandbox, &sandbox.host, BY_HAND));
         let Some((their_time, their_cpu)) = typed else { return };
         table.time(format!("first start of {stacks} stacks of {each}: by hand"), their_time);
         table.time("    CPU", their_cpu);

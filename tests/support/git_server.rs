@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +13,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Sandbox, free_address};
+use super::needs::find_program;
+use super::{Sandbox, free_address, wait_for};
 
 /// Ends when dropped.
 pub struct GitServer {
@@ -42,6 +44,33 @@ impl GitServer {
             sleep(Duration::from_millis(20));
         }
         follow(sandbox, port);
+        server
+    }
+
+    /// Like [`GitServer::start`], with `git http-backend` behind a web server. It has no link, and counts no requests.
+    pub fn over_http(sandbox: &Sandbox) -> GitServer {
+        let (address, base) = (free_address(), sandbox.root());
+        let git = find_program("git").expect("git");
+        let (root, git) = (base.display(), git.display());
+        let backend = format!(
+            "#!/bin/sh\nGIT_PROJECT_ROOT='{root}' GIT_HTTP_EXPORT_ALL=1 exec '{git}' http-backend\n"
+        );
+        sandbox.write("www/cgi-bin/git", &backend);
+        let mode = fs::Permissions::from_mode(0o755);
+        fs::set_permissions(base.join("www/cgi-bin/git"), mode).expect("a mode");
+        let log = base.join("httpd.log");
+        let child = Command::new("busybox")
+            .args(["httpd", "-f", "-p", &address.to_string(), "-h"])
+            .arg(base.join("www"))
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(File::create(&log).expect("a log"))
+            .spawn()
+            .expect("httpd");
+        let server = GitServer { child, log, port: address.port() };
+        wait_for("the web server", 300, || TcpStream::connect(address).ok());
+        let url = format!("http://{address}/cgi-bin/git/remote.git");
+        sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
         server
     }
 
