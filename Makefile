@@ -157,7 +157,7 @@ matrix: setup
 ## Measures time and memory against their budgets. SECTIONS="hook start" selects
 ## some, and ENGINE=current measures on the engine of `current`.
 bench: setup-rest
-	$(if $(ENGINE),scripts/matrix --bench $(ENGINE),cargo bench $(CARGO_FLAGS)) -- $(SECTIONS)
+	$(if $(ENGINE),scripts/matrix --bench $(ENGINE),cargo bench --profile packaged $(CARGO_FLAGS)) -- $(SECTIONS)
 
 ### Publishing
 
