@@ -55,6 +55,7 @@ impl GitServer {
         let backend = format!(
             "#!/bin/sh\nGIT_PROJECT_ROOT='{root}' GIT_HTTP_EXPORT_ALL=1 exec '{git}' http-backend\n"
         );
+        fs::create_dir_all(base.join("www/cgi-bin")).expect("a folder");
         sandbox.write("www/cgi-bin/git", &backend);
         let mode = fs::Permissions::from_mode(0o755);
         fs::set_permissions(base.join("www/cgi-bin/git"), mode).expect("a mode");
