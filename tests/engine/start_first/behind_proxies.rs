@@ -1,5 +1,5 @@
 //! Changes under load, behind each proxy of the recipes. With `--nocapture` the tests print the
-//! figures of `docs/performance.md`.
+//! figures of `docs/start-first.md`.
 
 use std::time::Duration;
 
