@@ -1,11 +1,13 @@
-//! The main thread's handling of orders from outside: a new configuration, a request on the control
-//! socket, a stop.
+//! The main thread's handling of its messages, and above all of orders from outside: a new
+//! configuration, a request on the control socket, a stop.
+
+use std::sync::atomic::Ordering;
 
 use chrono::DateTime;
 
 use super::Daemon;
 use super::reload::{ConfigStep, keep_fixed_paths};
-use super::requests::{ControlRequest, unavailable};
+use super::requests::{ControlRequest, Message, unavailable};
 use super::shutdown::{Shutdown, ShutdownPhase, Succession};
 use super::systemd::count_services;
 use crate::config::{Loaded, splay};
@@ -19,6 +21,37 @@ use crate::state::runs::anchors;
 use crate::sys::threads::mutex::locked;
 
 impl Daemon<'_> {
+    pub(super) fn handle(&mut self, message: Message) {
+        match message {
+            Message::Ended(ended) => self.ended(ended),
+            Message::Ready(service) => self.on(SchedulerEvent::Ready(service)),
+            Message::Fault(service) => {
+                if let Some(fault) = self.faults.get(&service) {
+                    fault.store(true, Ordering::SeqCst);
+                }
+                self.on(SchedulerEvent::Fault(service));
+            }
+            Message::Touched(services) => self.on(SchedulerEvent::Touched(services)),
+            Message::Reload => drop(self.reload()),
+            Message::Stop => {
+                self.succession = None;
+                self.stop();
+            }
+            Message::MakeRoom(_) if self.stopping.is_some() => {}
+            Message::MakeRoom(succession) => {
+                if self.succession.replace(succession).is_none() {
+                    log::info!("another version of renew takes over once nothing is being applied");
+                }
+            }
+            Message::Wanted(services) => self.queue_runs(services),
+            Message::Downloaded => {
+                self.queue_runs(self.config.here().map(|it| it.name.to_string()).collect());
+            }
+            Message::Control(request) => self.handle_request(request),
+            Message::Webhook(services) => self.handle_webhook(services),
+        }
+    }
+
     /// Adapts the schedules and the number of workers to the current configuration.
     pub(super) fn configure(&mut self, first: First) {
         let (now, state) = (self.clock.now(), StateDir::at(&self.config.state_dir));

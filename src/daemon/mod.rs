@@ -28,7 +28,7 @@ mod watchdog;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
@@ -288,37 +288,6 @@ impl Daemon<'_> {
         let handled = due.filter(|_| self.scheduler.wake_at() != due);
         if let Some(Ok(lag)) = handled.map(|due| (self.clock.now() - due).to_std()) {
             locked(&self.shared.counters).count_tick(lag);
-        }
-    }
-
-    fn handle(&mut self, message: Message) {
-        match message {
-            Message::Ended(ended) => self.ended(ended),
-            Message::Ready(service) => self.on(SchedulerEvent::Ready(service)),
-            Message::Fault(service) => {
-                if let Some(fault) = self.faults.get(&service) {
-                    fault.store(true, Ordering::SeqCst);
-                }
-                self.on(SchedulerEvent::Fault(service));
-            }
-            Message::Touched(services) => self.on(SchedulerEvent::Touched(services)),
-            Message::Reload => drop(self.reload()),
-            Message::Stop => {
-                self.succession = None;
-                self.stop();
-            }
-            Message::MakeRoom(_) if self.stopping.is_some() => {}
-            Message::MakeRoom(succession) => {
-                if self.succession.replace(succession).is_none() {
-                    log::info!("another version of renew takes over once nothing is being applied");
-                }
-            }
-            Message::Wanted(services) => self.queue_runs(services),
-            Message::Downloaded => {
-                self.queue_runs(self.config.here().map(|it| it.name.to_string()).collect());
-            }
-            Message::Control(request) => self.handle_request(request),
-            Message::Webhook(services) => self.handle_webhook(services),
         }
     }
 

@@ -11,7 +11,7 @@ use ureq::http::Uri;
 use super::objects::listing::{EntryKind, Listing, TreeEntry, flaw_in_tree};
 use super::objects::names::{flaw_of, is_plain};
 use super::objects::tracked::Tracked;
-use super::objects::{is_id, parse_batch};
+use super::objects::{description, is_id, parse_batch};
 use super::redact;
 use super::remote::remote_url::{BareUser, Transport, check_url, transport_of};
 use super::signing::signature::{openpgp_flaw, openpgp_is_good, split_signature, ssh_flaw};
@@ -58,6 +58,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "git/worktree/filtered.rs",
             "git/worktree/status.rs",
             "git/objects.rs",
+            "git/objects/description.rs",
             "git/worktree/index.rs",
             "git/objects/tracked.rs",
         ],
@@ -168,7 +169,8 @@ fn git_words(input: &[u8]) -> Option<u64> {
     let id = settled(&lossy, "main", "origin/main");
     assert!(id.as_deref().is_none_or(is_id), "{id:?} is no id");
     let index = (parse_index(input, &|_| true), parse_sizes(input), files_of_tree(&lossy).count());
-    seen(&(whole, objects, id, index, parse_raw(input), changed(&lossy)))
+    let commits = Vec::from_iter(lossy.lines().filter_map(description::parse));
+    seen(&(whole, objects, id, index, commits, parse_raw(input), changed(&lossy)))
 }
 
 /// A commit is its payload with one signature in between, and the payload has none.

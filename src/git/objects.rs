@@ -1,7 +1,7 @@
 //! Reads commits and files from the object store. Never touches the working tree.
 
 pub(super) mod attributes;
-pub(super) mod description;
+pub(crate) mod description;
 pub(crate) mod ending;
 pub(super) mod listing;
 pub(super) mod names;
@@ -142,6 +142,15 @@ impl Git<'_> {
     pub fn content_at(&self, commit: &str, path: &str) -> Result<Option<Vec<u8>>, Problem> {
         let done = self.run(&["cat-file", "blob", &format!("{commit}:{path}")])?;
         Ok(done.ok().then_some(done.stdout))
+    }
+
+    /// Returns the author of a commit and the first line of its message.
+    ///
+    /// # Errors
+    /// When git cannot read it.
+    pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
+        let caption = description::read(self, &[commit])?.pop().map(|it| it.caption);
+        Ok(caption.map(|it| (it.author, it.subject)).unwrap_or_default())
     }
 
     /// The last commits up to this one, or of a range, that changed any of these paths, newest first.

@@ -7,6 +7,7 @@
 
 pub mod clean_copy;
 pub mod decrypt;
+mod dropped_keys;
 pub mod encrypted;
 pub mod encrypted_mounts;
 pub mod env_command;
@@ -54,6 +55,7 @@ use crate::state::{Resolved, StateDir, UnsetVariable};
 use crate::sys::sha256::sha256;
 use crate::sys::threads::mutex::locked;
 use crate::sys::threads::overlap::overlap;
+use dropped_keys::{hides_label_files, names_key};
 use env_file::Env;
 use export::formerly_tracked::HostContent;
 use export::selection::Selection;
@@ -204,15 +206,6 @@ impl<'a> Resolver<'a> {
     pub fn reuse_version(&self, earlier: &Resolved) {
         if earlier.compose == self.compose.executable() {
             self.memory.version.get_or_init(|| earlier.compose_version.clone());
-        }
-    }
-
-    /// Saves reading the mounted files again that an `earlier` result for the stack has read. The key
-    /// shows that the same files were checked out. A folder keeps its id without its submodules.
-    pub(crate) fn reuse_mounts(&self, earlier: &Resolved, spec: &StackSpec, env: &Env) {
-        if !self.git.follows_submodules() && earlier.key == self.key(spec, env) {
-            let small = earlier.sources.iter().filter(|(path, _)| !earlier.large.contains(*path));
-            self.memory.without_pointers.borrow_mut().extend(small.map(|(_, id)| id.clone()));
         }
     }
 
@@ -498,15 +491,4 @@ impl<'a> Resolver<'a> {
         locked(&ASKED).extend(version.clone().map(|version| (compose.executable(), version)));
         (version, output)
     }
-}
-
-/// Returns true if the `text` of compose files has a key outside comments.
-fn names_key(text: &str, key: &str) -> bool {
-    text.lines().filter_map(|line| line.split('#').next()).any(|line| line.contains(key))
-}
-
-/// Returns true if the `text` of the compose files has `label_file`, but the model does not.
-fn hides_label_files(text: &str, model: Model<'_>) -> bool {
-    names_key(text, "label_file")
-        && model.services().all(|(_, service)| service["label_file"].is_null())
 }

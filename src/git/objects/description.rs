@@ -15,53 +15,39 @@ use crate::sys::threads::mutex::locked;
 /// The commits that were read last.
 static LAST: Mutex<Vec<Description>> = Mutex::new(Vec::new());
 
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(in crate::git) struct Description {
     pub commit: Commit,
     parents: Vec<String>,
-    caption: Caption,
+    pub caption: Caption,
 }
 
 /// What people know a commit by.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Caption {
     pub author: String,
     pub subject: String,
     pub at: Option<DateTime<Utc>>,
 }
 
-impl Git<'_> {
-    /// Returns the author of a commit and the first line of its message.
-    ///
-    /// # Errors
-    /// When git cannot read it.
-    pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
-        let caption = self.read_descriptions(&[commit])?.pop().map(|it| it.caption);
-        Ok(caption.map(|it| (it.author, it.subject)).unwrap_or_default())
-    }
+/// The caption of a commit. It takes no process if the commit has just been read.
+pub(crate) fn caption(git: &Git<'_>, commit: &str) -> Result<Caption, Problem> {
+    let found = match known(commit) {
+        None => read(git, &[commit])?.pop(),
+        known => known,
+    };
+    Ok(found.map(|it| it.caption).unwrap_or_default())
+}
 
-    /// The same with the time of the commit, and without a process if it has just been read.
-    pub(crate) fn caption(&self, commit: &str) -> Result<Caption, Problem> {
-        let found = match known(commit) {
-            None => self.read_descriptions(&[commit])?.pop(),
-            known => known,
-        };
-        Ok(found.map(|it| it.caption).unwrap_or_default())
-    }
-
-    /// Reads the commits that `revisions` name, each once. A tree among them only has to exist.
-    pub(in crate::git) fn read_descriptions(
-        &self,
-        revisions: &[&str],
-    ) -> Result<Vec<Description>, Problem> {
-        // `git show` looks for renames, for which a partial clone downloads files.
-        let format = "--format=%H %T %P%x00%ct%x00%an%x00%s";
-        let log = ["log", "--no-walk", "--no-show-signature", format];
-        let text = self.check(&[&log, revisions, &["--"]].concat())?.text();
-        let found = Vec::from_iter(text.lines().filter_map(parse));
-        locked(&LAST).clone_from(&found);
-        Ok(found)
-    }
+/// Reads the commits that `revisions` name, each once. A tree among them only has to exist.
+pub(in crate::git) fn read(git: &Git<'_>, revisions: &[&str]) -> Result<Vec<Description>, Problem> {
+    // `git show` looks for renames, for which a partial clone downloads files.
+    let format = "--format=%H %T %P%x00%ct%x00%an%x00%s";
+    let log = ["log", "--no-walk", "--no-show-signature", format];
+    let text = git.check(&[&log, revisions, &["--"]].concat())?.text();
+    let found = Vec::from_iter(text.lines().filter_map(parse));
+    locked(&LAST).clone_from(&found);
+    Ok(found)
 }
 
 /// Returns true if `child` has just been read, and has this `parent`.
@@ -73,7 +59,7 @@ fn known(id: &str) -> Option<Description> {
     locked(&LAST).iter().find(|it| it.commit.id == id).cloned()
 }
 
-fn parse(line: &str) -> Option<Description> {
+pub(in crate::git) fn parse(line: &str) -> Option<Description> {
     let mut fields = line.splitn(4, '\0');
     let mut ids = fields.next()?.split_whitespace();
     let commit = Commit::new(ids.next()?, ids.next()?);

@@ -5,6 +5,7 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use crate::git::handle::Git;
+use crate::git::objects::description;
 use crate::git::objects::{Commit, is_id};
 use crate::git::repair::is_empty_reference;
 use crate::problem::foreign::git::GitMessage;
@@ -86,7 +87,7 @@ fn described(git: &Git<'_>, remote: &str, branch: &str) -> Option<TreePosition> 
     first_line(git, &git.git_dir.join("HEAD")).filter(|it| *it == format!("ref: {local}"))?;
     let (head, upstream) = (loose_id(git, &local)?, fetched_id(git, remote, branch)?);
     let [head_tree, upstream_tree] = [&head, &upstream].map(|id| format!("{id}^{{tree}}"));
-    let found = git.read_descriptions(&[&head, &head_tree, &upstream, &upstream_tree]).ok()?;
+    let found = description::read(git, &[&head, &head_tree, &upstream, &upstream_tree]).ok()?;
     let commit = |id: &str| found.iter().map(|it| &it.commit).find(|it| it.id == id).cloned();
     let upstream = Some(commit(&upstream)?);
     Some(TreePosition { head: commit(&head)?, before: None, upstream, branch: local })

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::answers;
 use crate::config::{self, Service};
 use crate::git::Commit;
+use crate::git::objects::description;
 use crate::git::remote::web;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
@@ -79,7 +80,7 @@ fn duty(service: &Service) -> Duty {
 
 /// Builds the head for the `newest` commit.
 fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head {
-    let caption = cx.git.caption(&newest.id).unwrap_or_default();
+    let caption = description::caption(cx.git, &newest.id).unwrap_or_default();
     let repo = &cx.config.repo;
     let commit_pages = match &repo.url {
         Some(url) => web::commit_pages(url),

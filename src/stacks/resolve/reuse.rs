@@ -22,6 +22,20 @@ use crate::state::cache::footprint::Unchanged;
 use crate::state::{Resolved, StateDir};
 use crate::sys::disk::lock::Lock;
 
+/// Saves reading the mounted files again that an `earlier` result for the stack has read. The key
+/// shows that the same files were checked out. A folder keeps its id without its submodules.
+pub(crate) fn reuse_mounts(
+    resolver: &Resolver<'_>,
+    earlier: &Resolved,
+    spec: &StackSpec,
+    env: &Env,
+) {
+    if !resolver.git.follows_submodules() && earlier.key == resolver.key(spec, env) {
+        let small = earlier.sources.iter().filter(|(path, _)| !earlier.large.contains(*path));
+        resolver.memory.without_pointers.borrow_mut().extend(small.map(|(_, id)| id.clone()));
+    }
+}
+
 /// Returns true if resolving the stack again would give the `cached` result.
 pub fn is_current(
     resolver: &Resolver<'_>,

@@ -32,7 +32,7 @@ use crate::stacks::resolve::decrypt::settings_hash;
 use crate::stacks::resolve::env_command::env_of;
 use crate::stacks::resolve::env_file::Env;
 use crate::stacks::resolve::plain_files::PlainFiles;
-use crate::stacks::resolve::reuse::is_current;
+use crate::stacks::resolve::reuse::{is_current, reuse_mounts};
 use crate::stacks::resolve::spec::StackSpec;
 use crate::stacks::source::tree_diff::written::inputs_of_compose;
 use crate::stacks::source::worktree::UsedPaths;
@@ -124,7 +124,7 @@ impl Stacks {
                 (None, Some(cached)) if is_valid(&cached) => Ok(cached),
                 (None, outdated) => {
                     if let Some(outdated) = &outdated {
-                        resolver.reuse_mounts(outdated, &spec, &env);
+                        reuse_mounts(resolver, outdated, &spec, &env);
                     }
                     let place = CachePlace { service, index, state, lock };
                     let compose = || run_compose(service, &spec, &env, resolver, clients);
