@@ -149,8 +149,10 @@ impl Git<'_> {
     /// # Errors
     /// When git cannot read it.
     pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
-        let caption = description::read(self, &[commit])?.pop().map(|it| it.caption);
-        Ok(caption.map(|it| (it.author, it.subject)).unwrap_or_default())
+        let args = ["log", "-1", "--no-show-signature", "--format=%an%x00%s", commit, "--"];
+        let text = self.check(&args)?.text();
+        let (author, subject) = text.trim_end().split_once('\0').unwrap_or_default();
+        Ok((author.to_owned(), subject.to_owned()))
     }
 
     /// The last commits up to this one, or of a range, that changed any of these paths, newest first.

@@ -19,7 +19,7 @@ static LAST: Mutex<Vec<Description>> = Mutex::new(Vec::new());
 pub(in crate::git) struct Description {
     pub commit: Commit,
     parents: Vec<String>,
-    pub caption: Caption,
+    caption: Caption,
 }
 
 /// What people know a commit by.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, impatient, port_label, report, router, with};
+use super::host::{Host, app, impatient, port_label, report, router, with, with_wrong_labels};
 use crate::container::nas::Nas;
 use crate::support::{Running, wait_for};
 
@@ -57,7 +57,7 @@ fn a_site_may_move_from_port_80_to_443() {
     host.keeps("shop", &on("http"), &Value::Null);
     host.has_told("shop.test no longer answers by https");
     host.serves("shop", 404);
-    host.undoes("shop", &on("nowhere"), &impatient());
+    host.undoes("shop", &on("nowhere"), &with_wrong_labels());
     assert_eq!(host.keeps("shop", &on("https"), &Value::Null), "[]");
     assert_eq!(host.status_of("https://shop.test/"), 200);
 }
@@ -67,7 +67,7 @@ fn a_typo_in_a_rule_does_not_pass_for_a_removed_site() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let typo =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "rule")), "Host(`shop.test)");
-    host.undoes("shop", &typo, &impatient());
+    host.undoes("shop", &typo, &with_wrong_labels());
     assert_eq!(host.status_of("https://shop.test/"), 200);
 }
 
@@ -261,7 +261,7 @@ fn a_proxy_in_the_network_of_the_host_is_found() {
         .expect("keys")
         .retain(|key, _| !["ports", "networks", "dns"].contains(&&**key));
     assert_eq!(host.keeps("proxy", &proxy, &Value::Null), "[]");
-    host.undoes("lone", &wrong_port("lone"), &impatient());
+    host.undoes("lone", &wrong_port("lone"), &with_wrong_labels());
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn the_check_holds_in_the_container_of_renew() {
     nas.renew("reload").expect(0);
     nas.sync().expect(0);
     host.serves("blog", 200);
-    host.write("blog", &wrong_port("blog"), &impatient());
+    host.write("blog", &wrong_port("blog"), &with_wrong_labels());
     host.push();
     nas.sync().expect(2);
     nas.renew("why blog").shows(&["blog.test answered before the change"]);
