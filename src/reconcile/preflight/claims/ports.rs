@@ -123,7 +123,9 @@ fn is_starting_with(
     candidate: &Candidate<'_>,
     port: &Port,
 ) -> Result<bool, Problem> {
+    // For a running container the list is exact, whereas an inspection shows all ports of a range.
     let own = preflight.observation.containers_of(&candidate.key);
+    let own = own.filter(|it| it.state != State::Running);
     for container in own.filter(|it| will_free(preflight, candidate, it, port)) {
         let seen = preflight.clients.engine()?.inspect(&container.id)?;
         if seen.is_some_and(|it| it.has_process() && port.is_among(&it.ports)) {
