@@ -96,6 +96,7 @@ fn live(seed: u64) {
             sync.kill_alone();
         }
         host.sync(if bad.is_some() { 2 } else { 0 });
+        host.await_routes();
         good.iter().for_each(|version| host.serves(&version.site, version.status));
     }
     eprintln!("seed {seed} holds");

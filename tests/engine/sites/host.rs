@@ -4,6 +4,7 @@
 use std::net::Ipv4Addr;
 use std::ops::Deref;
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
 
@@ -231,6 +232,26 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
         wait_for(&format!("{status} from {url}"), 120, || {
             (self.status_of(&url) == status).then_some(())
         });
+    }
+
+    /// Waits until Traefik routes by the containers of this moment.
+    ///
+    /// An answer of a site does not show that. It may come by the route to the replaced container,
+    /// and a slow Traefik then still drops that route, for the seconds in which it has seen neither
+    /// container. It applies its sights in order, so a container that starts now marks the last.
+    pub fn await_routes(&self) {
+        static N_MARKS: AtomicU32 = AtomicU32::new(0);
+        let name = format!("mark{}", N_MARKS.fetch_add(1, Ordering::Relaxed));
+        let options = format!(
+            "run -d --network={EDGE} --dns=127.0.0.1 -e START=0 -e STATUS=200 -e RELEASE=1 \
+             -l traefik.enable=true -l {}=Host(`{name}.test`) -l {}=8080 \
+             --entrypoint=web IMAGES/web:1",
+            router(&name, "rule"),
+            port_label(&name),
+        );
+        let mark = self.sandbox.docker(self.sandbox.fill(&options).split(' '));
+        self.serves(&name, 200);
+        self.sandbox.docker(["rm", "--force", &mark]);
     }
 
     /// The messages of all events so far, from which the notices are made.

@@ -32,6 +32,7 @@ fn a_wrong_network_and_a_version_that_answers_only_500_are_undone() {
     let message =
         host.undoes("shop", &app("shop", 500), &json!({ "verify": { "timeout": "15s" } }));
     assert!(message.contains("(status 200)") && message.contains("(status 500)"), "{message}");
+    host.await_routes();
     let mut apart =
         with(&app("shop", 200), "/labels/traefik.docker.network", "SANDBOX-shop_default");
     apart["networks"] = json!(["edge", "default"]);
@@ -40,7 +41,7 @@ fn a_wrong_network_and_a_version_that_answers_only_500_are_undone() {
         exec busybox httpd -f -p $$a:8080 -h /etc/nginx";
     apart["entrypoint"] =
         json!(["sh", "-c", format!("echo >/etc/nginx/index.html; {only_on_edge}")]);
-    host.undoes("shop", &apart, &impatient());
+    host.undoes("shop", &apart, &with_wrong_labels());
     assert_eq!(host.status_of("https://shop.test/"), 200);
     let right = with(&apart, "/labels/traefik.docker.network", "SANDBOX-edge");
     assert_eq!(host.keeps("shop", &right, &Value::Null), "[]");
@@ -211,6 +212,7 @@ fn the_check_holds_if_the_new_container_starts_first() {
         json!({ "update_order": "start_first", "drain": "1s", "verify": { "timeout": "20s" } });
     host.keeps("shop", &version(200), &settings);
     host.undoes("shop", &version(500), &settings);
+    host.await_routes();
     assert_eq!(host.status_of("https://shop.test/"), 200);
     assert_eq!(host.keeps("shop", &version(201), &settings), "[]");
 }
@@ -243,10 +245,11 @@ fn a_crash_is_undone_with_its_snapshot_and_without_a_request() {
     assert_ne!(report(&host.sync(2), "shop", "rolled_back")["error"]["reason"], "local_url");
     assert!(data.join("old").exists() && !data.join("new").exists());
     // The sites are asked before the stop for the snapshot.
+    host.await_routes();
     let mut silent = with(&crashing, "/entrypoint", json!(["sleep", "100000"]));
     silent["init"] = json!(true);
     host.undoes("shop", &silent, &json!({ "snapshot": true, "verify": { "timeout": "4s" } }));
-    assert_eq!(host.status_of("https://shop.test/"), 200);
+    host.serves("shop", 200);
 }
 
 #[test]
