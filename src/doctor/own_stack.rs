@@ -54,6 +54,7 @@ fn find_missing(config: &Config, own: &OwnContainer) -> Vec<(String, String)> {
     }
     let is_in_clone = |file: &String| real(Path::new(file)).starts_with(real(&config.repo.dir));
     if let Some(file) = origin.files.first().filter(|file| !is_in_clone(file))
+        && !origin.is_by_renew()
         && let Some(in_git) = service.stacks.iter().find_map(|files| files.first())
     {
         let in_git = config.repo.dir.join(in_git);

@@ -46,5 +46,10 @@ if [ "$(ask '{{.State.Status}}')" = running ]; then
 fi
 # The compose file may have moved into the repository.
 used=$(ask '{{index .Config.Labels "com.docker.compose.project.config_files"}}')
+if [ -z "$used" ] && [ ! -e "${files%%,*}" ]; then
+    echo "renew: cannot find the container $container, nor the file $files" >&2
+    echo "  -> run \`docker compose up -d\` beside renew's compose file, wherever that is now" >&2
+    exit 1
+fi
 export COMPOSE_FILE="${used:-$files}" COMPOSE_PATH_SEPARATOR=, COMPOSE_PROGRESS=quiet
 exec docker compose run --rm --no-deps $no_tty --env RENEW_COMMAND=$typed "$service" "$@"

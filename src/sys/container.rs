@@ -65,6 +65,16 @@ pub(crate) struct ComposeOrigin {
 }
 
 impl ComposeOrigin {
+    /// Returns true if renew has made that call. Its file is then a model in the state directory,
+    /// which no edit of a person reaches.
+    pub fn is_by_renew(&self) -> bool {
+        let is_model = |file: &Path| {
+            file.extension().is_some_and(|it| it == "json")
+                && file.parent().is_some_and(|it| it.ends_with("models"))
+        };
+        matches!(&self.files[..], [file] if is_model(file.as_ref()))
+    }
+
     /// The same call with other `arguments`, for a person on the host.
     pub fn command(&self, arguments: &str) -> String {
         let files: String =
@@ -155,7 +165,12 @@ impl Namespace {
         }
     }
 
-    /// The same as an option of `docker run`.
+    /// The key of that line.
+    pub fn key(self) -> &'static str {
+        self.line().trim_end_matches(": host")
+    }
+
+    /// The line as an option of `docker run`.
     pub fn option(self) -> String {
         format!("--{}", self.line().replace("_mode", "").replace(':', ""))
     }
@@ -184,6 +199,9 @@ impl Grant {
 /// The advice to give the container a `line` of its compose file, or the same as an `option` of `docker run`.
 pub(crate) fn advice_to_add(line: &str, option: &str) -> String {
     match compose() {
+        Some(compose) if compose.is_by_renew() => {
+            format!("add {line} to renew's compose file in git, and push it")
+        }
         Some(compose) => {
             format!("add {line} to renew's compose file, and run `{}`", compose.command("up -d"))
         }

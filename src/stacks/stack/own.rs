@@ -61,8 +61,8 @@ pub fn obstacle_of_service(service: &Service) -> Option<String> {
     }
 }
 
-/// Says how `stacks` would leave the host without renew, or without the container that its command
-/// and its helper know by name.
+/// Says how `stacks` would leave the host without renew, without the container that its command
+/// and its helper know by name, or with a renew that no later commit could update.
 pub fn loss(stacks: &[Stack]) -> Option<String> {
     let (own, key) = (container::own()?, key()?);
     let Some((stack, definition)) = declared(stacks, &key) else {
@@ -79,7 +79,8 @@ pub fn loss(stacks: &[Stack]) -> Option<String> {
     } else if !matches!(restart, Some("always" | "unless-stopped")) {
         Some(format!("takes `restart: unless-stopped` from {}", key.service))
     } else {
-        None
+        let lacking = Namespace::ALL.into_iter().find(|it| definition[it.key()] != "host")?;
+        Some(format!("takes `{}` from {}", lacking.line(), key.service))
     }
 }
 

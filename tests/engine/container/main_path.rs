@@ -42,6 +42,7 @@ fn a_commit_replaces_renews_own_container_and_a_bad_one_is_undone() {
     assert_eq!(own.version(), "2");
     assert!(matches!(&own.notices()[..], [one] if one.contains("renew reconfigured")));
     own.types("cat .renew/helper.log").shows(&["recreate renew"]);
+    own.renew("doctor").shows(&["a helper container updates"]);
 
     own.commit("3", CRASHES);
     own.hand_over();

@@ -148,6 +148,8 @@ fn a_commit_that_would_leave_the_host_without_renew_is_refused() {
         (format!("{}    profiles: [off]\n", own.file), ""),
         (own.file.replace("container_name: ", "container_name: new-"), "renames the container"),
         (own.file.replace("unless-stopped", "\"no\""), "takes `restart"),
+        (own.file.replace("    pid: host\n", ""), "takes `pid: host`"),
+        (own.file.replace("network_mode: host", "network_mode: bridge"), "takes `network_mode"),
         (own.file.replace("\nname: ", "\nname: new-"), ""),
     ] {
         own.commit_as("2", &file);
@@ -160,6 +162,26 @@ fn a_commit_that_would_leave_the_host_without_renew_is_refused() {
     own.push("2");
     own.sync().expect(3).shows(&["removes or renames renew"]);
     assert_eq!((own.has_helper(), life(), own.shop().as_str()), (false, before, "2, 1 2, 1 2"));
+}
+
+#[test]
+fn advice_for_a_container_that_the_helper_has_made_leads_to_git() {
+    let Some(own) = OwnStack::open("30s") else { return };
+    own.commit_as("2", &own.file.replace("    cap_add: [SYS_PTRACE]\n", ""));
+    own.hand_over();
+    own.await_rest();
+    own.renew("doctor").shows(&["`cap_add: [SYS_PTRACE]` to renew's compose file in git"]);
+
+    // The script that `init` wrote knows only the compose file that has since moved into git.
+    own.types("docker rm --force $NAME").expect(0);
+    own.types("./renew status 2>&1").expect(1).shows(&["beside renew's compose file"]);
+    own.types("docker compose -f remote/stacks/renew/compose.yaml up -d").expect(0);
+    own.commit("3", "");
+    own.sync();
+    own.renew("wait").expect(0);
+    own.await_rest();
+    assert_eq!(own.version(), "3");
+    assert!(!own.renew("doctor").stdout.contains("SYS_PTRACE"));
 }
 
 #[test]
