@@ -1,5 +1,6 @@
 //! `renew compose`: runs docker compose on the stacks of a service. Takes no lock and writes no state.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use super::common::clients::clients;
@@ -99,6 +100,12 @@ fn call(config: &Config, name: &str, args: &Args) -> Result<u8, Problem> {
             by_hand.held_back.join(", ")
         );
     }
+    for project in record.iter().flat_map(renamed_projects) {
+        log::warn!(
+            "{name} still runs as the project {project}, whose containers this command does not \
+             reach; use `docker compose -p {project}` for them"
+        );
+    }
     // Compose would end with the container that it runs in, and leave the stack down.
     if STOPPING.contains(&verb) && by_hand.runs_renew(&compose)? {
         return Err(Problem::setup(
@@ -166,6 +173,24 @@ fn refuse_fetching(name: &str, record: &Record, arguments: &[OsString]) -> Resul
         }
     }
     Ok(())
+}
+
+/// The projects of the release that the working tree has under another name, as while the rename of
+/// a folder is refused. A `stop` would find no container there, and succeed.
+fn renamed_projects(record: &Record) -> BTreeSet<String> {
+    let mut projects = BTreeSet::from_iter(record.services().map(|(key, _)| key.project));
+    let mut in_tree = record.pending.changes.iter().filter(|change| change.in_tree.is_some());
+    if in_tree.all(|change| projects.contains(&change.key.project)) {
+        return BTreeSet::new();
+    }
+    for (key, _) in record.services() {
+        let target = record.pending.of(&key).and_then(|change| change.target.as_ref());
+        let is_leaving = target.is_some_and(|target| target.image.is_none());
+        if !is_leaving {
+            projects.remove(&key.project);
+        }
+    }
+    projects
 }
 
 /// The service with only the stacks that have a compose file at, or directly in, `path`.

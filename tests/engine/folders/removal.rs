@@ -163,6 +163,8 @@ fn a_rename_that_would_leave_data_behind_waits_under_either_setting() {
         sandbox.push_after("mv apps/polls apps/ballots");
         sandbox.plan_then_sync(3).result("ballots", "refused");
         sandbox.renew(["sync", "--json"]).expect(3).shows(&["project_renamed", "accept ballots"]);
+        let stop = || sandbox.renew(["compose", "ballots", "--", "stop"]).expect(0);
+        stop().logs(&[&sandbox.fill("use `docker compose -p SANDBOX-polls`")]);
         sandbox.only_changed(&before, &[]);
         sandbox.push_after("mv apps/ballots apps/polls");
         sandbox.plan_then_sync(0).assert_actions("polls none settled");
@@ -171,6 +173,7 @@ fn a_rename_that_would_leave_data_behind_waits_under_either_setting() {
         sandbox.renew(["sync"]).expect(0);
         assert_eq!(sandbox.container("polls")["Name"], sandbox.fill("/SANDBOX-ballots-polls-1"));
         sandbox.settled();
+        assert!(!stop().stderr.contains("does not reach"));
     }
 }
 
