@@ -325,7 +325,7 @@ impl Observed {
 fn describe_anonymous<'c>(containers: impl Iterator<Item = &'c ContainerFact>) -> Option<String> {
     let mut mounts = containers.flat_map(|container| &container.mounts);
     let mount = mounts.find(|it| matches!(it.source, MountSource::Anonymous(_)))?;
-    Some(format!("{} is {}, which a revert would not find again", mount.target, mount.source))
+    Some(format!("{} is {}, which no new container would get", mount.target, mount.source))
 }
 
 /// One container.

@@ -81,6 +81,6 @@ impl ConsentRequest {
             None => "could accept the change too if renew.json had \"approval_by_commit\": true"
                 .to_owned(),
         };
-        format!("a commit {by_commit}; accepting moves no data")
+        format!("a commit {by_commit}; accepting does not carry the data over")
     }
 }

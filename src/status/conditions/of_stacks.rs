@@ -69,7 +69,7 @@ pub(super) fn leftovers(stored: &ServiceStatus, _: &Circumstances<'_>) -> Vec<At
         let (why, other_way) = match service.orphans_with_volume.contains(key) {
             true => (
                 ", since it has an anonymous volume, which pruning would delete",
-                "if that data is not needed,",
+                "a revert finds that data again, a new name does not; if it is not needed,",
             ),
             false => ("", "set `remove_orphans` in renew.json, or"),
         };

@@ -4,6 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::decide::plan::action::{Action, Reason, Step};
 
+/// The way out of a change that leaves data behind. Without the pause, the daemon would start a
+/// container again that was stopped for the copy.
+pub(super) const MOVE_DATA: &str = "if the data is needed, move it by hand during a `renew pause`";
+
 /// A change that renew does not make without an operator's consent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Danger {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind};
+use super::danger::{Danger, DangerKind, MOVE_DATA};
 use super::removal::{removal, scaled_to_zero};
 use super::renamed::renamed_project;
 use crate::decide::plan::key::ServiceKey;
@@ -114,7 +114,7 @@ fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Danger {
         services: BTreeSet::from([key.service.clone()]),
         topology: String::new(),
         description: format!("{target} is {from} and would be {to}"),
-        way_out: "move the data by hand if it is needed".to_owned(),
+        way_out: MOVE_DATA.to_owned(),
         fingerprint: format!("{}: {from} -> {to}", of_mount(key, target)),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind};
+use super::danger::{Danger, DangerKind, MOVE_DATA};
 use crate::decide::plan::action::{Action, Step};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, Mounts, moved};
@@ -46,7 +46,7 @@ pub fn renamed_project(
             services,
             topology: String::new(),
             description,
-            way_out: format!("{keep}; else move the data by hand if it is needed"),
+            way_out: format!("{keep}; or {MOVE_DATA}"),
             fingerprint: renamed.fingerprint(),
         };
     let mut found = Vec::new();

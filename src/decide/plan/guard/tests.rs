@@ -177,7 +177,8 @@ fn a_refusal_names_the_path_and_the_resolution() {
     assert_eq!(
         actions[0].detail,
         "mount_moved: /data is volume p_a and would be volume p_b; wanted: recreate (config); \
-         move the data by hand if it is needed, then `renew accept app`"
+         if the data is needed, move it by hand during a `renew pause`, \
+         then `renew accept app`"
     );
 }
 
