@@ -4,12 +4,13 @@
 use std::net::SocketAddrV4;
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::shop_and_blog::{crash, in_verification, pass, push, push_file, running, stack};
 use super::status_page::browse;
+use crate::sites::host::{Host, app, port_label, router, with, with_wrong_labels};
 use crate::support::http::ask;
-use crate::support::{Sandbox, wait_for};
+use crate::support::{Program, Sandbox, needs, wait_for};
 
 /// Says if the first service is on the first screen of a phone. Then it opens all rows, and counts the elements that stick out of the window or out of their row.
 const MEASURE: &str = r#"<script>
@@ -105,8 +106,15 @@ fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
 /// `make picture` takes the picture of the README from here.
 #[test]
 fn a_deployment_shows_beside_a_failure() {
+    if !needs::has("Traefik: make setup-rest", Program::traefik().is_some()) {
+        return;
+    }
     let Some(sandbox) = Sandbox::open() else { return };
-    sandbox.config(json!([{ "discover": "*", "verify": { "timeout": "10m" } }]));
+    let host = Host::within(&sandbox, &[]);
+    sandbox.amend_config(|config| {
+        config["services"] = json!([{ "discover": "*" }]);
+        config["defaults"]["verify"]["timeout"] = json!("10m");
+    });
     crate::fixtures::shell(&sandbox, "mkdir verdicts");
     let tagged = |name: &str, version, tag: &str| {
         sandbox.publish(&format!("{name}:{tag}"));
@@ -114,24 +122,30 @@ fn a_deployment_shows_beside_a_failure() {
         file["services"][name]["image"] = format!("IMAGES/{name}:{tag}").into();
         file
     };
-    let first = [
-        ("gitea", "1.24.6"),
-        ("jellyfin", "10.10.7"),
-        ("shop", "2.3.0"),
-        ("traefik", "3.5.3"),
-        ("wiki", "1.43.3"),
-    ];
-    for (name, tag) in first {
+    for (name, tag) in [("gitea", "1.24.6"), ("jellyfin", "10.10.7"), ("shop", "2.3.0")] {
         pass(&sandbox, name, 1);
         push_file(&sandbox, name, &tagged(name, 1, tag));
     }
-    sandbox.renew(["sync"]).expect(0);
-    crash(&sandbox, "wiki", 2);
-    let (shop, wiki) = (tagged("shop", 2, "2.4.0"), tagged("wiki", 2, "1.44.0"));
-    sandbox.commit(
-        &[("shop/compose.yaml", &shop.to_string()), ("wiki/compose.yaml", &wiki.to_string())],
-        "Update the shop and the wiki",
+    sandbox.publish_program(Program::Web, &["traefik:3.7.1", "wiki:1.43.3", "wiki:1.44.0"]);
+    host.write(
+        "traefik",
+        &with(&host.traefik(&[]), "/image", "IMAGES/traefik:3.7.1"),
+        &Value::Null,
     );
+    let mut wiki = with(&app("wiki", 200), "/image", "IMAGES/wiki:1.43.3");
+    wiki["labels"][router("wiki", "rule")] = json!("Host(`wiki.example.org`)");
+    host.write("wiki", &wiki, &Value::Null);
+    host.push();
+    sandbox.renew(["sync"]).expect(0);
+    host.await_routes();
+
+    wiki["image"] = json!("IMAGES/wiki:1.44.0");
+    wiki["labels"][port_label("wiki")] = json!("81");
+    host.write("wiki", &wiki, &with_wrong_labels());
+    let shop = tagged("shop", 2, "2.4.0");
+    // A pull would put the address of the test's registry into the picture.
+    sandbox.docker(["pull", &sandbox.fill("IMAGES/shop:2.4.0")]);
+    sandbox.commit(&[("shop/compose.yaml", &shop.to_string())], "Update the shop and the wiki");
     sandbox.renew(["sync", "wiki"]).expect(2);
     let (_daemon, address) = sandbox.start_listening();
     sandbox.control("POST /services/shop/sync", "");
@@ -141,6 +155,7 @@ fn a_deployment_shows_beside_a_failure() {
         address,
         "mixed",
         &[
+            "wiki.example.org answered before the change",
             "service-gitea",
             ">matches<",
             "gitea 1.24.6",
