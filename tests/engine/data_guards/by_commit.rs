@@ -193,7 +193,7 @@ fn the_consent_to_a_moved_mount_ends_with_its_rollback() {
 
         push_with(&sandbox, &stack("new", "1"), &line);
         let asked = sandbox.renew(["sync"]).expect(3).shows(&["both places have been used"]);
-        assert!(!asked.stdout.contains("move the data") && has_volume(&sandbox, "old"), "{asked}");
+        assert!(!asked.stdout.contains("move it by") && has_volume(&sandbox, "old"), "{asked}");
         let new_line = offered_line(&sandbox);
         assert_ne!(new_line, line);
         push_with(&sandbox, &stack("new", "1"), &new_line);
