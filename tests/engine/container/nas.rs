@@ -101,6 +101,19 @@ impl Nas {
         in_use.insert(self.name.clone(), socket);
     }
 
+    /// Removes this test's names of the image. The last test removes it by its id, since renew
+    /// gives it names of its own in the containerd store.
+    fn release_image(&self) {
+        let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+        in_use.remove(&self.name);
+        let socket = self.sandbox.engine_socket();
+        if in_use.values().any(|engine| *engine == socket) {
+            self.types("docker rmi $(docker images --format '{{.Repository}}:{{.Tag}}' $NAME)");
+        } else {
+            self.types("docker rmi --force $(docker images --quiet $NAME)");
+        }
+    }
+
     /// As [`Sandbox::fill`], with `ROOT` for the folder of the sandbox.
     pub fn fill(&self, text: &str) -> String {
         self.sandbox.fill(text).replace("ROOT", &self.sandbox.root().to_string_lossy())
@@ -264,10 +277,7 @@ impl Drop for Nas {
         self.types(&format!(
             "docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME-helper $NAME"
         ));
-        let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
-        self.types("docker rmi $IMAGE");
-        in_use.remove(&self.name);
-        drop(in_use);
+        self.release_image();
         // A panic in the log fails the test, so this comes after the clean-up.
         self.types(&format!("cat '{log}'"));
     }
