@@ -15,6 +15,16 @@ const EDGE: &str = "SANDBOX-edge";
 pub struct Host<S = Box<Sandbox>> {
     pub sandbox: S,
     pub address: Ipv4Addr,
+    pub routes: Routes,
+}
+
+/// Where the proxy of a host gets its routes.
+#[derive(PartialEq)]
+pub enum Routes {
+    /// From a file or from the test, so they change only when the test says so.
+    Given,
+    /// From the labels of containers, which Traefik follows with a delay.
+    ByLabels,
 }
 
 /// An app that answers every path with `status`.
@@ -88,7 +98,7 @@ impl Host {
     /// A host on which Traefik, as the service `proxy`, routes to these apps.
     pub fn with_traefik(apps: &[&str]) -> Option<Host> {
         needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
-        let host = Host::open(&[&["proxy"], apps].concat())?;
+        let host = Host { routes: Routes::ByLabels, ..Host::open(&[&["proxy"], apps].concat())? };
         host.write("proxy", &host.traefik(&[]), &Value::Null);
         apps.iter().for_each(|name| host.write(name, &app(name, 200), &Value::Null));
         host.push();
@@ -104,7 +114,7 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
         sandbox.docker(["network", "create", &sandbox.fill(EDGE)]);
         sandbox.config(Host::services(names));
         sandbox.amend_config(|config| config["defaults"] = Host::defaults());
-        Host { sandbox, address: *free_address().ip() }
+        Host { sandbox, address: *free_address().ip(), routes: Routes::Given }
     }
 
     /// Traefik with TLS and a redirect from port 80. Each of `more` takes the place of the option
@@ -181,11 +191,20 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
         self.sandbox.renew(["sync", "--json"]).expect(code)
     }
 
+    /// Pushes a version of a stack once the proxy has caught up with the last change. A site that
+    /// is silent at that moment would not hold this change.
+    fn push_version(&self, name: &str, service: &Value, settings: &Value) {
+        if self.routes == Routes::ByLabels {
+            self.await_routes();
+        }
+        self.write(name, service, settings);
+        self.push();
+    }
+
     /// Deploys a version of a stack that has to be kept. Returns its notes.
     #[track_caller]
     pub fn keeps(&self, name: &str, service: &Value, settings: &Value) -> String {
-        self.write(name, service, settings);
-        self.push();
+        self.push_version(name, service, settings);
         let output = self.sandbox.renew(["sync", "--json", name]).expect(0);
         let notes = report(&output, name, "changed")["notes"].as_array().cloned();
         json!(notes.unwrap_or_default()).to_string()
@@ -194,8 +213,7 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
     /// Deploys a version of a stack that a site has to undo. Returns the message.
     #[track_caller]
     pub fn undoes(&self, name: &str, service: &Value, settings: &Value) -> String {
-        self.write(name, service, settings);
-        self.push();
+        self.push_version(name, service, settings);
         self.is_undone(name)
     }
 

@@ -32,7 +32,6 @@ fn a_wrong_network_and_a_version_that_answers_only_500_are_undone() {
     let message =
         host.undoes("shop", &app("shop", 500), &json!({ "verify": { "timeout": "15s" } }));
     assert!(message.contains("(status 200)") && message.contains("(status 500)"), "{message}");
-    host.await_routes();
     let mut apart =
         with(&app("shop", 200), "/labels/traefik.docker.network", "SANDBOX-shop_default");
     apart["networks"] = json!(["edge", "default"]);
@@ -245,7 +244,6 @@ fn a_crash_is_undone_with_its_snapshot_and_without_a_request() {
     assert_ne!(report(&host.sync(2), "shop", "rolled_back")["error"]["reason"], "local_url");
     assert!(data.join("old").exists() && !data.join("new").exists());
     // The sites are asked before the stop for the snapshot.
-    host.await_routes();
     let mut silent = with(&crashing, "/entrypoint", json!(["sleep", "100000"]));
     silent["init"] = json!(true);
     host.undoes("shop", &silent, &json!({ "snapshot": true, "verify": { "timeout": "4s" } }));
