@@ -36,7 +36,8 @@ pub struct Web {
 pub struct Seen {
     /// Users and passwords.
     pub credentials: Vec<String>,
-    /// Processes that had the password in their arguments or environment meanwhile.
+    /// Processes that had the password in their arguments or environment meanwhile. They include those
+    /// of other tests, so a test that reads this needs a password that no other test passes to a program.
     pub leaks: Vec<String>,
 }
 

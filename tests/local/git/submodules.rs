@@ -32,7 +32,7 @@ fn publish(world: &World, dir: &Path, files: &[(&str, &str)]) {
 fn themed() -> (Site, Web) {
     let site = Site::with(&[("shop/c.yml", "1")]);
     let world = &site.world;
-    let web = Web::start(Behaviour::Serve(site.path(""), "x-access-token:hunter2"));
+    let web = Web::start(Behaviour::Serve(site.path(""), "x-access-token:tok-of-theme"));
     set_url(world, &web.url("remote.git"));
     repository(world, "part", &[("x", "part 1")]);
     let theme = repository(world, "theme", &[("css/a b", "theme 1"), ("old", "1")]);
@@ -44,7 +44,7 @@ fn themed() -> (Site, Web) {
     world.git(&world.dev, &[&["config", "--file"], &absolute[..]].concat());
     world.git(&world.dev, &["submodule", "--quiet", "update", "--init", "--recursive"]);
     world.publish_tree();
-    let file = token_file(world, "hunter2\n");
+    let file = token_file(world, "tok-of-theme\n");
     site.configure(json!({ "submodules": true, "token_file": file }));
     (site, web)
 }

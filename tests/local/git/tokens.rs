@@ -68,7 +68,7 @@ fn a_token_is_sent_and_not_leaked() {
 fn a_login_in_the_url_is_used_but_in_no_process_argument() {
     for (login, sent) in [
         ("me:hunter2%40hunter2", "me:hunter2@hunter2"),
-        ("ghs_hunter2hunter2", "ghs_hunter2hunter2:"),
+        ("ghs_hunter2asuser", "ghs_hunter2asuser:"),
     ] {
         let world = World::with(&[("a", "1")]);
         let web = Web::start(Behaviour::Serve(world.root.path().to_path_buf(), sent));
