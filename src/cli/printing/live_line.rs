@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::table::WIDTH;
 use super::untrusted_text::one_line;
+use crate::config::hints;
 use crate::sys::env;
 use crate::sys::time::clock::{Clock, SystemClock};
 
@@ -38,7 +39,7 @@ pub struct LiveLine {
 impl LiveLine {
     /// Shows a `text`. As a plain line it comes at once only if its `topic` is new.
     pub fn show(&mut self, topic: &str, text: &str) {
-        let (text, now) = (one_line(text), self.clock.monotonic());
+        let (text, now) = (one_line(&hints::with_config(text)), self.clock.monotonic());
         if can_redraw() {
             IS_DRAWN.store(true, Ordering::SeqCst);
             // A line that wraps could not be erased.

@@ -1,8 +1,8 @@
-//! `renew wait` on hosts that cannot fetch, follow no branch, or have nothing to deploy.
+//! `renew wait` on hosts that cannot fetch, follow no branch, have lost a run, or have nothing to deploy.
 
 use serde_json::json;
 
-use super::shop_and_blog::{push, running};
+use super::shop_and_blog::{in_verification, push, running};
 use crate::fixtures::shell;
 
 #[test]
@@ -36,4 +36,20 @@ fn a_host_without_services_has_an_answer() {
     sandbox.commit(&[("README", "1")], "Close both");
     sandbox.renew(["sync"]);
     sandbox.renew(["wait", "--timeout", "0s"]).expect(0).shows(&["nothing to deploy"]);
+}
+
+#[test]
+fn a_command_in_the_progress_works_as_it_is_shown() {
+    let Some(sandbox) = running(json!({})) else { return };
+    push(&sandbox, "shop", 2);
+    let sync = sandbox.start_renew(["sync"]);
+    in_verification(&sandbox);
+    sync.kill_alone();
+
+    let elsewhere = r#"cd /; exec "$1" --config "$OLDPWD/renew.json" wait"#;
+    let waiting = sandbox.start_by_shell(elsewhere, &[]);
+    waiting.wait_for_log("a run to verify it");
+    waiting.terminate();
+    let command = format!("`renew sync shop --config {}/renew.json`", sandbox.root().display());
+    waiting.finish().expect(143).logs(&[&command]);
 }
