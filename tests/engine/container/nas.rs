@@ -101,8 +101,8 @@ impl Nas {
         in_use.insert(self.name.clone(), socket);
     }
 
-    /// Removes this test's names of the image. The last test removes it by its id, since renew
-    /// gives it names of its own in the containerd store.
+    /// Removes this test's names of the image. The last test removes it by its id, and the
+    /// steps of its build too: the containerd store keeps those, and renew's own names for it.
     fn release_image(&self) {
         let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
         in_use.remove(&self.name);
@@ -110,7 +110,10 @@ impl Nas {
         if in_use.values().any(|engine| *engine == socket) {
             self.types("docker rmi $(docker images --format '{{.Repository}}:{{.Tag}}' $NAME)");
         } else {
-            self.types("docker rmi --force $(docker images --quiet $NAME)");
+            self.types(
+                "docker rmi --force $(docker images --quiet $NAME |
+                     xargs -n 1 docker history --quiet | grep -v '<missing>')",
+            );
         }
     }
 
