@@ -25,20 +25,18 @@ fn a_version_that_stays_up_but_could_not_deploy_is_undone() {
     let Some(own) = OwnStack::open("0s") else { return };
     be_impatient(&own);
     let shop = own.shop_life();
-    let without = |word: &str| {
-        String::from_iter(own.file.split_inclusive('\n').filter(|line| !line.contains(word)))
+    let without = |words: &[&str]| {
+        let lines = own.file.split_inclusive('\n');
+        String::from_iter(lines.filter(|line| !words.iter().any(|word| line.contains(word))))
     };
     let hangs = own
         .file
         .replace("healthcheck: {", "entrypoint: [sleep, 1d]\n    healthcheck: { disable: true } #");
     let state = own.fill("    volumes:\n      - ROOT/renew/empty:ROOT/renew/.renew\n");
     for (version, file, words) in [
-        (
-            "no engine",
-            without("docker.sock").replace("- /var/lib/docker/", "#"),
-            "could not deploy",
-        ),
-        ("no remote", without("remote.git"), "could not deploy"),
+        // With the engine's volumes and no socket, it would be a writer of the data of other tests.
+        ("no engine", without(&["docker.sock", "/volumes:"]), "could not deploy"),
+        ("no remote", without(&["remote.git"]), "could not deploy"),
         ("no state", own.file.replace("    volumes:\n", &state), "could not deploy"),
         ("hangs", hangs, "health` fails"),
     ] {
