@@ -108,6 +108,8 @@ impl Nas {
         in_use.remove(&self.name);
         let socket = self.sandbox.engine_socket();
         if in_use.values().any(|engine| *engine == socket) {
+            // What a test has built on the shared image is tagged `moved`.
+            self.types("docker images --quiet $NAME:moved | xargs -r docker rmi --force");
             self.types("docker rmi $(docker images --format '{{.Repository}}:{{.Tag}}' $NAME)");
         } else {
             self.types(
@@ -278,7 +280,8 @@ impl Drop for Nas {
         }
         let log = self.sandbox.root().join("daemon.log").display().to_string();
         self.types(&format!(
-            "docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME-helper $NAME"
+            "docker logs $NAME >'{log}' 2>&1; docker rm --force $NAME-helper $NAME
+             docker ps --all --quiet --filter name=$NAME- | xargs -r docker rm --force"
         ));
         self.release_image();
         // A panic in the log fails the test, so this comes after the clean-up.
