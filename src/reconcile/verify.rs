@@ -328,7 +328,7 @@ impl Inspector {
                 Some(Verdict::Undecided(format!("{} was stopped on purpose", by.unwrap_or(name))))
             }
             (Ruling::Fail, _) => {
-                let mut problem = failure::describe(clients, name, seen, sign, subject.timeout);
+                let mut problem = failure::describe(clients, subject, seen, sign);
                 if let (Some(by), Cause::Restarting) = (by, &problem.cause) {
                     problem
                         .message

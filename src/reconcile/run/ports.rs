@@ -8,13 +8,16 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use super::scope::RunScope;
 use super::targets::Target;
-use crate::decide::plan::{Action, Lifetime, ServiceKey, Step};
+use crate::decide::plan::{Action, DesiredService, Lifetime, ServiceKey, Step};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, listeners};
 use crate::reconcile::verify::ports::{OwedPorts, Version};
+use crate::stacks::model::network::rerouting::Rerouting;
 use crate::stacks::model::network::routes::Routes;
 use crate::stacks::stack::declared;
 use crate::state::{Listened, Record, ServiceRecord, releases};
@@ -55,7 +58,15 @@ impl Ports<'_> {
                 Some(release) => self.version(&key, release, before.as_ref())?,
                 None => Version::Same,
             };
-            all.insert(key, OwedPorts { before, routes, version });
+            let mut owed = OwedPorts { before, routes, version, ..OwedPorts::default() };
+            if let Version::New { .. } = owed.version
+                && let Some(release) = release
+                && let Some((_, new)) = declared(&self.target.effective_stacks().list, &key)
+            {
+                owed.rerouting = Rerouting::between(&release.definition["service"], new);
+                owed.is_only_relabelled = self.is_only_relabelled(record, &key.project);
+            }
+            all.insert(key, owed);
         }
         Ok(all)
     }
@@ -164,6 +175,31 @@ impl Ports<'_> {
         Ok(Some(now))
     }
 
+    /// Returns true if no compose service of a project is to differ from the release in more than
+    /// its labels.
+    fn is_only_relabelled(&self, record: &Record, project: &str) -> bool {
+        let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
+        let unlabelled = |mut definition: Value| {
+            definition["service"]["labels"] = Value::Null;
+            definition
+        };
+        desired.services().filter(|(key, _)| key.project == project).all(|(key, wanted)| {
+            let Some((past, (stack, new))) = record.service(&key).zip(declared(&stacks.list, &key))
+            else {
+                return false;
+            };
+            (wanted.replicas == 0 || past.image_id == self.image_id(&key, wanted))
+                && past.files == wanted.files
+                && unlabelled(past.definition.clone()) == unlabelled(stack.model().definition(new))
+        })
+    }
+
+    /// The id of the image that a compose service is to have; empty if that is not on this host.
+    fn image_id(&self, key: &ServiceKey, wanted: &DesiredService) -> String {
+        let image = self.observation.observed.image_of(key, &wanted.image);
+        image.and_then(|image| image.local_id.clone()).unwrap_or_default()
+    }
+
     /// Says whether the version that is to run is the `release` itself, an earlier release, or a
     /// new one. That decides which of the ports on which the release has `listened` may be missing.
     fn version(
@@ -173,8 +209,7 @@ impl Ports<'_> {
         listened: Option<&Listened>,
     ) -> Result<Version, Problem> {
         let Some(wanted) = self.target.effective().service(key) else { return Ok(Version::Same) };
-        let image = self.observation.observed.image_of(key, &wanted.image);
-        let image_id = image.and_then(|image| image.local_id.clone()).unwrap_or_default();
+        let image_id = self.image_id(key, wanted);
         let is_wanted = |past: &&ServiceRecord| {
             past.image_id == image_id
                 && past.definition_sha256 == wanted.definition

@@ -1,9 +1,8 @@
 //! Words the failure of a container, with the advice that fits its cause.
 
-use std::time::Duration;
-
 use chrono::TimeDelta;
 
+use super::subject::Subject;
 use crate::clients::Clients;
 use crate::config::value::duration::show;
 use crate::decide::verdict::Sign;
@@ -17,11 +16,11 @@ const MEMORY_WITHIN: TimeDelta = TimeDelta::minutes(10);
 /// The problem of a container that has failed with this sign.
 pub(super) fn describe(
     clients: &Clients<'_>,
-    name: &str,
+    subject: &Subject,
     seen: &Inspected,
     sign: Sign,
-    timeout: Duration,
 ) -> Problem {
+    let (name, timeout) = (&subject.setting.key.service, subject.timeout);
     let (cause, message) = match sign {
         Sign::Restarted { .. } => {
             let mut problem = restarting(name, &seen.name, seen.exit_code);
@@ -44,6 +43,9 @@ pub(super) fn describe(
                 show(timeout)
             ),
         ),
+        Sign::NotListening(port) if subject.ports.is_rerouted(seen, port) => {
+            (Cause::NotListening, misrouted(name, port))
+        }
         Sign::NotListening(port) => (
             Cause::NotListening,
             format!(
@@ -64,6 +66,14 @@ pub(super) fn describe(
         }
     };
     Problem::engine(cause, message, look_at_logs(&seen.name))
+}
+
+/// The words for a compose service that lacks the `port` to which its new labels send Traefik.
+pub fn misrouted(name: &str, port: u16) -> String {
+    format!(
+        "{name} runs and does not listen on port {port}, to which its labels now send Traefik; \
+         correct its `loadbalancer.server.port`"
+    )
 }
 
 /// The problem of a compose service whose `container` keeps restarting and last exited with `code`.

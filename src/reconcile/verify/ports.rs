@@ -4,6 +4,8 @@
 //! serves. So during verification a container *owes* (must listen on) each port on which the last
 //! good release listened and which its own compose file still names. The sockets are read from
 //! `/proc`, and a container that renew cannot see there does not fail.
+//!
+//! It also owes a port to which its labels send Traefik in place of such a port.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +15,7 @@ use crate::problem::Problem;
 use crate::problem::foreign::engine::StatusText;
 use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, looping};
 use crate::reconcile::observe::listeners::siblings;
+use crate::stacks::model::network::rerouting::Rerouting;
 use crate::stacks::model::network::routes::Routes;
 use crate::state::Listened;
 use crate::state::containers::health_baseline::HealthBaseline;
@@ -27,6 +30,10 @@ pub struct OwedPorts {
     /// The ports that the compose file of the checked version names.
     pub routes: Routes,
     pub version: Version,
+    /// Traefik's ports in the release and in a new version.
+    pub rerouting: Rerouting,
+    /// True if the whole stack differs from the release in nothing but labels.
+    pub is_only_relabelled: bool,
 }
 
 /// The checked version, compared with the last good release.
@@ -87,10 +94,35 @@ impl OwedPorts {
         Ok(missing.first().map(|(number, _)| *number))
     }
 
+    /// Returns true if a container owes the `port` only because its labels send Traefik there now.
+    pub fn is_rerouted(&self, container: &Inspected, port: u16) -> bool {
+        self.added(container).iter().any(|(number, _)| *number == port)
+    }
+
+    /// Returns true if waiting will not bring the port to which Traefik goes now: the container is
+    /// the old one with other labels, and listens just as that did.
+    pub fn is_misrouted(&self, container: &Inspected) -> bool {
+        let added = self.added(container);
+        self.is_only_relabelled
+            && !added.is_empty()
+            && listening(container.id.as_str(), container.pid)
+                .is_some_and(|open| self.old().is_subset(&open) && !added.is_subset(&open))
+    }
+
     /// The ports that a container owes.
     fn of(&self, container: &Inspected) -> InnerPorts {
-        let before = self.before.as_ref().map(Listened::all).unwrap_or_default();
-        &before & &self.routes.ports(&container.exposed_ports)
+        let kept = &self.old() & &self.routes.ports(&container.exposed_ports);
+        &kept | &self.added(container)
+    }
+
+    /// The ports that it owes although the release did not have them.
+    fn added(&self, container: &Inspected) -> InnerPorts {
+        let old = self.old();
+        &self.rerouting.new_ports(&old, &container.exposed_ports) - &old
+    }
+
+    fn old(&self) -> InnerPorts {
+        self.before.as_ref().map(Listened::all).unwrap_or_default()
     }
 }
 

@@ -195,6 +195,13 @@ impl Track {
         if is_coming_up && self.planned_exit == Some(PlannedExit::AfterGoodRun) && !self.had_ended {
             return Ok((Sign::Well, Time::Left));
         }
+        // A port that will not come is missed for the time of a soak, and not for the whole timeout.
+        if matches!(sign, Sign::NotListening(_))
+            && seen.started_at.is_some_and(|at| at + subject.soak <= clients.clock.now())
+            && subject.ports.is_misrouted(seen)
+        {
+            return Ok((sign, Time::Up));
+        }
         let waited = now - *self.unwell_since.get_or_insert(now);
         // A health check without a result yet gets the time that it needs to fail, even if that is
         // longer than the timeout.

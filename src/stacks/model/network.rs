@@ -4,6 +4,7 @@
 pub mod addresses;
 pub mod hosts;
 pub mod ports;
+pub mod rerouting;
 pub mod routes;
 pub mod sites;
 pub mod traefik;

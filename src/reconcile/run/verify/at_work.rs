@@ -26,6 +26,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::ties::{self, demands_rollback, holds_data};
+use crate::reconcile::verify::failure::misrouted;
 use crate::reconcile::verify::meter::Meter;
 use crate::reconcile::verify::neighbours::around;
 use crate::reconcile::verify::{Verdict, poll_again};
@@ -89,8 +90,12 @@ impl WorkCheck {
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
             for container in plan.observation.containers_of(key).filter(|_| !attempt.ended) {
                 let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
-                // A container that is down, or is ready by its health check, is not migrating.
-                if !seen.has_process() || seen.is_healthy() && applied.verified.contains(key) {
+                // A container is not migrating if it is down, is ready by its health check, or has
+                // only got a wrong label.
+                if !seen.has_process()
+                    || seen.is_healthy() && applied.verified.contains(key)
+                    || applied.initial_state.ports_of(key).is_misrouted(&seen)
+                {
                     continue;
                 }
                 // Measure the container if it has data of its own, and for a late one also the
@@ -222,9 +227,13 @@ fn lack(
     seen: &Inspected,
 ) -> Result<Option<Problem>, Problem> {
     let Some(Verdict::Bad(verdict)) = applied.verdicts.get(key) else { return Ok(None) };
-    let port = applied.initial_state.ports_of(key).first_missing(scope.cx.clients, seen)?;
+    let ports = applied.initial_state.ports_of(key);
+    let port = ports.first_missing(scope.cx.clients, seen)?;
     let name = &key.service;
     let message = match (&verdict.cause, port, &seen.healthcheck) {
+        (Cause::NotListening, Some(port), _) if ports.is_rerouted(seen, port) => {
+            misrouted(name, port)
+        }
         (Cause::NotListening, Some(port), _) => {
             format!("{name} does not listen on port {port} as it did before")
         }

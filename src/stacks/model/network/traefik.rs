@@ -48,7 +48,7 @@ pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<
 }
 
 /// Returns true if `traefik.enable` is false, in a spelling of Go's `strconv.ParseBool`.
-fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
+pub fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
     let is_false =
         |value: &str| ["false", "f", "0"].iter().any(|it| value.trim().eq_ignore_ascii_case(it));
     labels

@@ -1,0 +1,122 @@
+//! Finds the ports to which a change of labels moves Traefik's traffic.
+//!
+//! Suppose that `web` listens on 8080, and that a commit changes its `loadbalancer.server.port` from
+//! 8080 to 81. Then `web` has to listen on 81, although no earlier version did.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::sites::labels;
+use super::traefik;
+use crate::sys::net::ports::{InnerPorts, Protocol};
+
+/// Traefik's ports before and after a change.
+#[derive(Debug, Clone, Default)]
+pub struct Rerouting {
+    from: TraefikPorts,
+    to: TraefikPorts,
+}
+
+/// The ports to which Traefik sends the traffic of one compose service.
+#[derive(Debug, Clone, Default)]
+struct TraefikPorts {
+    /// By the label that names each.
+    named: BTreeMap<String, (u16, Protocol)>,
+    /// True if no label names a port, so that Traefik takes the lowest exposed one.
+    has_default: bool,
+}
+
+impl Rerouting {
+    /// Compares two definitions of a compose service.
+    pub fn between(old: &Value, new: &Value) -> Rerouting {
+        Rerouting { from: TraefikPorts::of(old), to: TraefikPorts::of(new) }
+    }
+
+    /// The ports that take the place of one on which the old container has `listened`. The new
+    /// container has these `exposed` TCP ports.
+    pub fn new_ports(&self, listened: &InnerPorts, exposed: &[u16]) -> InnerPorts {
+        let mut ports = InnerPorts::new();
+        for (label, port) in &self.to.named {
+            let old = self.from.named.get(label);
+            ports.extend(old.filter(|old| *old != port && listened.contains(old)).map(|_| *port));
+        }
+        // The label may have got another name too, or have come or gone.
+        let (from, to) = (self.from.all(exposed), self.to.all(exposed));
+        if !(&from - &to).is_disjoint(listened) {
+            ports.extend(&to - &from);
+        }
+        ports
+    }
+}
+
+impl TraefikPorts {
+    fn of(declared: &Value) -> TraefikPorts {
+        let mut labels = labels(declared);
+        labels.retain(|label, _| label.to_ascii_lowercase().starts_with("traefik."));
+        if labels.is_empty() || traefik::is_disabled(&labels) {
+            return TraefikPorts::default();
+        }
+        let mut ports = TraefikPorts { has_default: true, ..TraefikPorts::default() };
+        for (label, value) in labels {
+            let label = label.to_ascii_lowercase();
+            ports.has_default &= !label.contains(".loadbalancer.server.");
+            if label.ends_with(".loadbalancer.server.port")
+                && let Ok(number) = value.trim().parse()
+            {
+                let is_udp = label.starts_with("traefik.udp.");
+                let protocol = if is_udp { Protocol::Udp } else { Protocol::Tcp };
+                ports.named.insert(label, (number, protocol));
+            }
+        }
+        ports
+    }
+
+    fn all(&self, exposed: &[u16]) -> InnerPorts {
+        let default = exposed.iter().min().filter(|_| self.has_default);
+        self.named.values().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, json};
+
+    use super::*;
+
+    /// `a=80` is the port of Traefik's service `a`, and `on` or `off` the value of `traefik.enable`.
+    fn definition(words: &str) -> Value {
+        let label = |word: &str| match word.split_once('=') {
+            Some((name, port)) => {
+                (format!("traefik.http.services.{name}.loadBalancer.server.port"), json!(port))
+            }
+            None => ("traefik.enable".to_owned(), json!((word == "on").to_string())),
+        };
+        json!({ "labels": words.split_whitespace().map(label).collect::<Map<_, _>>() })
+    }
+
+    #[test]
+    fn a_port_is_required_only_in_place_of_one_that_worked() {
+        let listened = [(80, Protocol::Tcp), (90, Protocol::Tcp)].into();
+        for (old, new, expected) in [
+            ("a=80", "a=81", &[81][..]),
+            ("a=80", "a=90", &[90]),
+            ("a=80", "b=81", &[81]),
+            ("a=80 b=80", "a=80 b=81", &[81]),
+            ("on", "a=81", &[81]),
+            ("a=90", "on", &[80]),
+            ("a=80", "a=80", &[]),
+            ("a=80", "a=80 b=81", &[]),
+            ("a=82", "a=81", &[]),
+            ("", "a=81", &[]),
+            ("a=80", "", &[]),
+            ("a=80", "a=81 off", &[]),
+            ("a=80 off", "a=81", &[]),
+            ("a=90", "a=http", &[]),
+        ] {
+            let rerouting = Rerouting::between(&definition(old), &definition(new));
+            let ports = rerouting.new_ports(&listened, &[443, 80]);
+            assert_eq!(Vec::from_iter(ports.iter().map(|it| it.0)), expected, "{old} -> {new}");
+        }
+    }
+}
