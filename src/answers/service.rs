@@ -13,6 +13,7 @@ use crate::state::StoredKey::{self, Known};
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::{Compared, Position, Prospect};
 use crate::state::runs::running_change::RunningChange;
+use crate::state::sites::{DebtStage, KnownSites};
 use crate::state::{Attempt, Pause, Record, StateDir, pause};
 
 /// What the engine shows of each service, by name.
@@ -55,6 +56,8 @@ pub(crate) struct ServiceAnswers {
     pub overrides: BTreeSet<String>,
     /// The tracked files that have been written in a writable mount.
     pub written_files: BTreeSet<String>,
+    /// Its sites, with their last replies and their debts.
+    pub sites: KnownSites,
     /// True if a run has changed it for the head.
     is_changed: bool,
     refusals: Vec<(ServiceKey, String)>,
@@ -114,7 +117,35 @@ impl ServiceAnswers {
         let pause = pause::active(state, name, now)?;
         let answers =
             ServiceAnswers::of(name, head, Stored { record: &record, pause, compared, change });
+        let answers = answers.with_sites(KnownSites::of(state, name)?, &record);
         Ok((ServiceAnswers { at: now, ..answers }, record))
+    }
+
+    /// Lets the sites that owe an answer count against the compose services that serve them. They are
+    /// no part of a comparison, since the run of a proxy finds them too.
+    pub(super) fn with_sites(mut self, sites: KnownSites, record: &Record) -> ServiceAnswers {
+        for (name, site, debt) in sites.debts() {
+            for key in &site.servers {
+                let Some(Some(position)) = self.positions.get_mut(key) else { continue };
+                match (&debt.stage, &*position) {
+                    (DebtStage::Open, Position::Matches | Position::LacksUpdate(_)) => {
+                        *position = Position::waits(WaitsFor::Verification);
+                    }
+                    (_, Position::Failed(..)) | (DebtStage::Open | DebtStage::Dormant, _) => {}
+                    (DebtStage::Lost(loss), _) => {
+                        let why =
+                            record.hide_secrets(&site.describe_loss(name).unwrap_or_default());
+                        let may_pass = site.is_to_be_asked_anew();
+                        let prospect = if may_pass { Prospect::Retried } else { Prospect::Final };
+                        *position = Position::Failed(why, prospect);
+                        if self.head.as_ref().is_some_and(|head| head.commit != loss.commit) {
+                            self.older.insert(Some(key.clone()), loss.commit.clone());
+                        }
+                    }
+                }
+            }
+        }
+        ServiceAnswers { sites, ..self }
     }
 
     pub(super) fn of(name: &str, head: Option<Arc<Head>>, stored: Stored<'_>) -> ServiceAnswers {

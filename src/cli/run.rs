@@ -154,6 +154,9 @@ fn start_daemon(
     }));
     let (download, sender) = (Arc::clone(&cache.download), inbox.0.clone());
     download.on_late_end.get_or_init(|| Box::new(move || drop(sender.send(Message::Downloaded))));
+    let sender = inbox.0.clone();
+    let want = move |service: &str| drop(sender.send(Message::Wanted(vec![service.to_owned()])));
+    cache.run_requests.0.get_or_init(|| Box::new(want));
     Signals::forward(inbox.0.clone());
     let passes = Box::new(PushedSync { file: file.clone(), clock: *CLOCK });
     let setup = Setup {

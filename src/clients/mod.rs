@@ -228,6 +228,20 @@ impl<'a> Clients<'a> {
         }
     }
 
+    /// Shows that the present run changes no compose service any more.
+    pub(crate) fn end_change(&self) {
+        if let Some(tracker) = &mut *self.tracker.borrow_mut() {
+            tracker.end_change();
+        }
+    }
+
+    /// Asks the daemon for a run of a service, which follows one that is under way. Returns false if
+    /// this pass is not the daemon's.
+    pub(crate) fn ask_daemon_for_run(&self, service: &str) -> bool {
+        let ask = self.process_cache().and_then(|cache| cache.run_requests.0.get());
+        ask.inspect(|ask| ask(service)).is_some()
+    }
+
     /// The engine.
     ///
     /// # Errors

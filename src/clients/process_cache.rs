@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use super::download::DownloadSlot;
@@ -30,6 +30,7 @@ pub struct ProcessCache {
     /// The last output of each service's `env_command`.
     pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
     pub(crate) models: ModelSlots,
+    pub(crate) run_requests: RunRequests,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
     answers: Mutex<BTreeMap<String, CachedDigest>>,
     silences: Mutex<Silences>,
@@ -37,6 +38,18 @@ pub struct ProcessCache {
     timeouts: Mutex<BTreeMap<String, Duration>>,
     /// The registries that have answered the engine's last lookup, or are being tried.
     through_engine: Mutex<BTreeMap<String, Reached>>,
+}
+
+/// The way in which a run asks the daemon's scheduler for the run of a service.
+#[derive(Default)]
+pub(crate) struct RunRequests(pub OnceLock<Box<AskForRun>>);
+
+type AskForRun = dyn Fn(&str) + Send + Sync;
+
+impl fmt::Debug for RunRequests {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("RunRequests")
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -78,6 +78,15 @@ impl Tracker {
         std::mem::replace(&mut self.had_begun, has_begun) != has_begun
     }
 
+    /// Publishes that the run changes no compose service any more.
+    pub fn end_change(&mut self) {
+        self.changing.clear();
+        if let Some(change) = self.posted.as_mut().filter(|it| !it.changing.is_empty()) {
+            change.changing.clear();
+            change.post(&self.state, &self.service);
+        }
+    }
+
     pub fn show(&mut self, doing: Doing, clock: &dyn Clock) {
         let (now, monotonic) = (clock.now(), clock.monotonic());
         let step = ChangeStep {

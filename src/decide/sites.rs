@@ -91,6 +91,15 @@ impl Site {
         }
     }
 
+    /// The address for a visitor. Its query is left out, since that may hold a token. A site without a
+    /// scheme gets https, unless it has last answered on port 80.
+    pub fn link(&self, answered_on: Option<u16>) -> String {
+        let origins = self.origins();
+        let origin = origins.iter().find(|it| Some(it.port()) == answered_on).or(origins.first());
+        let url = self.url(origin.copied().unwrap_or(Origin::Https(HTTPS_PORT)));
+        url.split('?').next().unwrap_or_default().to_owned()
+    }
+
     /// The address for a request.
     pub fn url(&self, origin: Origin) -> String {
         let Site { host, path, .. } = self;

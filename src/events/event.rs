@@ -135,6 +135,8 @@ pub struct RunDetails<'a> {
     pub(crate) unverified: Vec<String>,
     /// What it has found wrong with sites, and has not failed for.
     pub(crate) site_warnings: Vec<String>,
+    /// True if its lost site has not answered, and is no longer named or checked.
+    pub(crate) has_dropped_site: bool,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
     /// The same in a word.

@@ -45,6 +45,8 @@ pub(crate) enum Serving {
     Unhealthy,
     /// Containers run, and no run has verified them.
     Unverified,
+    /// Containers run, and a site is lost.
+    LostSite,
     /// These compose services are down, and others run.
     AllBut(String),
     Nothing,
@@ -63,6 +65,8 @@ pub(super) enum Ending {
     Removed,
     /// The compose service that had the problem has no container now.
     SubjectGone,
+    /// The lost site is no longer named or checked.
+    SiteDropped,
     NotConfigured,
     GivenBack,
     /// The owner has silenced it.
@@ -79,6 +83,7 @@ impl Ending {
             Ending::NoLongerRefused => "no longer refused",
             Ending::Removed => "no longer runs",
             Ending::SubjectGone => "no longer runs what failed",
+            Ending::SiteDropped => "no longer checks the lost site",
             Ending::NotConfigured => "no longer configured",
             Ending::GivenBack => "given back",
             Ending::Acknowledged => "is acknowledged",
@@ -170,6 +175,7 @@ pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
         Serving::OldVersion => format!("{what}, the old version serves"),
         Serving::Unhealthy => format!("{what}, and is unhealthy"),
         Serving::Unverified => format!("{what}, but its containers run"),
+        Serving::LostSite => format!("{what}, and its site is down"),
         Serving::Nothing => format!("{what}, and is down"),
         Serving::AllBut(names) => format!("{what}, with {names} down"),
         Serving::NotYet => what.to_owned(),

@@ -225,6 +225,7 @@ impl<'a> News<'a> {
             || matches!(deed, Some(Deed::Healed(_) | Deed::WentBack { .. }));
         match deed {
             Some(Deed::TakenDown) => Ending::Removed,
+            _ if run.details.is_some_and(|it| it.has_dropped_site) => Ending::SiteDropped,
             _ if was_refused => Ending::NoLongerRefused,
             _ if !works => Ending::Superseded,
             _ if has_lost_subject => Ending::SubjectGone,

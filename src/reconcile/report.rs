@@ -178,6 +178,17 @@ pub struct Remarks {
     pub(crate) questions: Questions,
     /// True if the engine calls a container of the service unhealthy, and its check is not waived.
     pub(crate) has_unhealthy: bool,
+    pub(crate) lost_sites: LostSites,
+}
+
+/// Whether a run leaves its service with a lost site.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LostSites {
+    #[default]
+    None,
+    Present,
+    /// The last one has not answered, but is no longer named or checked.
+    Dropped,
 }
 
 impl Remarks {
@@ -190,6 +201,7 @@ impl Remarks {
             failures,
             questions,
             has_unhealthy,
+            lost_sites,
         } = self;
         let unasked = unasked.into_iter().map(|(image, failure)| {
             let LookupFailure { why, resolution, kind } = failure;
@@ -205,6 +217,7 @@ impl Remarks {
             failures,
             questions,
             has_unhealthy,
+            lost_sites,
         }
     }
 }
@@ -338,6 +351,22 @@ impl ServiceReport {
     /// Returns true if there is news about a change that still waits for a person.
     pub(crate) fn has_wait_news(&self) -> bool {
         self.questions().is_some_and(|questions| !questions.asides.is_empty())
+    }
+
+    pub(crate) fn lost_sites(&self) -> LostSites {
+        self.remarks.as_ref().map_or(LostSites::None, |remarks| remarks.lost_sites)
+    }
+
+    /// Takes in the report of a `later` run of the same pass, which has only followed up its sites.
+    pub(crate) fn followed_by(self, later: ServiceReport) -> ServiceReport {
+        let result = match (self.result, later.result) {
+            (_, Some(Outcome::Skipped)) => return self,
+            _ if self.tried.is_empty() || !later.tried.is_empty() => return later,
+            (Some(Outcome::RolledBack), Some(Outcome::Quarantined)) => return self,
+            (_, Some(Outcome::Ok)) => Some(Outcome::Changed),
+            (_, result) => result,
+        };
+        ServiceReport { result, error: later.error, remarks: later.remarks, ..self }
     }
 
     pub(crate) fn questions(&self) -> Option<&Questions> {

@@ -68,6 +68,7 @@ use opening::Opening;
 use preview::predict_run;
 use progress::{Progress, Stage};
 use scope::{LockedRecord, RunScope};
+use sites::debts;
 use snapshots::data_record;
 use targets::settings;
 use verify::Verifying;
@@ -182,7 +183,14 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         Stage::CleanUp(end) => {
             // Restart a proxy whose upstream container has come back at another IP address.
             restarts::follow_addresses(scope, plan, applied);
-            Stage::Done(summary::finish(scope, plan, record, applied, end, report))
+            match summary::finish(scope, plan, record, applied, end, report) {
+                Ok(()) => Stage::ReviewSites(Box::default()),
+                failed => Stage::Done(failed),
+            }
+        }
+        Stage::ReviewSites(review) => {
+            review.advance(scope, plan, record, applied, report)?;
+            Stage::Done(Ok(()))
         }
         Stage::Done(_) => return Ok(()),
     };
@@ -292,6 +300,9 @@ impl Run {
             // Signal to those who follow the deployment that there is something new to read.
             if is_news || has_worked {
                 answers::announce_change(cx.config);
+            }
+            if is_news || !report.tried.is_empty() {
+                debts::wake_debtors(cx, name);
             }
         }
         Ok(Some(report))

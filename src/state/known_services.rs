@@ -18,7 +18,8 @@ const NAME: &str = "entries.json";
 
 /// Folders with a file for each service. The record comes last: while it exists, an interrupted
 /// rename or removal is repeated.
-const FOLDERS: [&str; 6] = ["leases", "paused", "history", "releases", "anchors", "services"];
+const FOLDERS: [&str; 7] =
+    ["leases", "paused", "history", "releases", "anchors", super::sites::FOLDER, "services"];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {

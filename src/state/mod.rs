@@ -16,6 +16,7 @@ pub mod releases;
 pub(crate) mod repository;
 pub(crate) mod runs;
 pub(crate) mod self_update;
+pub(crate) mod sites;
 pub(crate) mod snapshots;
 mod storage;
 

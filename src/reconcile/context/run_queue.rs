@@ -50,6 +50,10 @@ struct Lineup {
     /// For each queued service, the runs that must end before its own begins. Those are parked or
     /// have registered their shared resources earlier, so the waiting is never circular.
     after: BTreeMap<String, BTreeSet<String>>,
+    /// Services that get one more run when all others have ended, to wait for their sites.
+    last: BTreeSet<String>,
+    /// True once those runs have been queued.
+    is_closing: bool,
 }
 
 /// The resources through which a run can disturb another, such as `network NAME`.
@@ -81,6 +85,11 @@ impl RunQueue {
     /// Takes the first service whose run may begin now.
     pub fn pop(&self) -> Option<String> {
         let lineup = &mut *self.0.borrow_mut();
+        if lineup.queued.is_empty() && lineup.parked.is_empty() && !lineup.last.is_empty() {
+            lineup.is_closing = true;
+            lineup.pending.extend(lineup.last.iter().cloned());
+            lineup.queued.extend(std::mem::take(&mut lineup.last));
+        }
         let at = lineup.queued.iter().position(|name| !lineup.after.contains_key(name))?;
         let name = lineup.queued.remove(at)?;
         // Every remaining run has been postponed since one last finished, and none is parked: they
@@ -209,6 +218,30 @@ impl RunQueue {
         if count <= REPAIRS_MAX {
             self.run_again(name, dependent);
         }
+    }
+
+    /// Gives a service of this pass one more run, when all others have ended. A run that only waits
+    /// for a site is then in nobody's way.
+    pub fn run_last(&self, name: &str) {
+        let lineup = &mut *self.0.borrow_mut();
+        // A service whose run has yet to begin needs no further one.
+        let has_begun = !lineup.queued.iter().any(|queued| queued == name)
+            && (lineup.pending.contains(name) || lineup.finished.contains(name));
+        if has_begun && !lineup.is_closing {
+            lineup.last.insert(name.to_owned());
+        }
+    }
+
+    /// Returns true if the run of another service would come before a last run of `name`.
+    pub fn has_earlier_runs(&self, name: &str) -> bool {
+        let Lineup { queued, parked, next, is_closing, .. } = &*self.0.borrow();
+        let partners = next.get(name).into_iter().flatten();
+        !is_closing && queued.iter().chain(parked).chain(partners).any(|other| other != name)
+    }
+
+    /// Returns true once the runs of [`RunQueue::run_last`] have been queued.
+    pub fn is_closing(&self) -> bool {
+        self.0.borrow().is_closing
     }
 
     /// Returns true if a service takes part in a handover in this pass.

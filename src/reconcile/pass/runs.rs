@@ -146,6 +146,10 @@ impl Runs {
             Ok(None) => cx.queue.end(&name),
             Ok(Some(report)) => {
                 let result = report.result.unwrap_or(Outcome::Failed).name();
+                let report = match self.reports.remove(&name).filter(|_| cx.queue.is_closing()) {
+                    Some(earlier) => earlier.followed_by(report),
+                    None => report,
+                };
                 self.reports.insert(name.clone(), report);
                 if has_waited {
                     self.announce(&format!("{name}: {result}"));

@@ -21,7 +21,7 @@ use crate::maps::IntoMap;
 use crate::problem::{Cause, ROUTER_TAKEN, SITE_SILENT, Trouble};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::images::local_image::claims_of;
-use crate::reconcile::report::{Baseline, Order, Outcome, Remarks, ServiceReport};
+use crate::reconcile::report::{Baseline, LostSites, Order, Outcome, Remarks, ServiceReport};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::history::{
@@ -110,6 +110,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         new_warning: new_warning(cx, report),
         unverified: warnings_of(report, &[Cause::Unchecked]),
         site_warnings: warnings_of(report, &[SITE_SILENT.cause(), ROUTER_TAKEN.cause()]),
+        has_dropped_site: report.lost_sites() == LostSites::Dropped,
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,

@@ -16,7 +16,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::health;
 use crate::reconcile::observe::health::examination::{Depth, as_listed};
-use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::report::{LostSites, Outcome, ServiceReport};
 use crate::secrets::hide;
 use crate::state::Record;
 use crate::state::history::{SeenImage, Sighting};
@@ -99,6 +99,12 @@ pub(super) fn poll(
         return Ok((seen, (Serving::NotYet, format!("renew has not deployed {name} yet."))));
     }
     let (serving, mut sentence) = runs_now(name, &health, doubt(&record, report, &containers));
+    if report.lost_sites() == LostSites::Present
+        && matches!(serving, Serving::OldVersion | Serving::Unverified)
+    {
+        let sentence = format!("{name} runs, but a site of it does not answer.");
+        return Ok((seen, (Serving::LostSite, sentence)));
+    }
     // If the commit adds `worker` and that is down, say so although all of the old version runs.
     let unreleased = seen.down.iter().filter(|key| record.service(key).is_none());
     let unreleased = Vec::from_iter(unreleased.map(|key| key.service.as_str()));

@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use chrono::{DateTime, Utc};
+
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::settings::Block;
 use crate::decide::snapshots::DataTies;
@@ -22,6 +24,7 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
 use crate::state::history::ContainerEvidence;
 use crate::state::record::consent::ConsentRequest;
+use crate::state::sites::LastReply;
 
 /// What became of the planned actions of a run. The *release* is the deployed and verified version
 /// of the service, and a *change* is an action that deploys another version.
@@ -77,6 +80,12 @@ pub struct Applied {
     pub restarted: BTreeSet<ServiceKey>,
     /// The warnings about sites that do not answer, and have failed nothing.
     pub site_warnings: Vec<Problem>,
+    /// What came of asking the sites after the change, by service and site.
+    pub site_results: BTreeMap<String, BTreeMap<String, SiteResult>>,
+    /// True if an earlier run has asked the sites before a change, and has not ended that change.
+    pub inherits_sites: bool,
+    /// The time at which the containers had their verdicts, and the wait for the sites began.
+    pub verified_at: DateTime<Utc>,
     /// Compose services that are not good and are not rolled back, each with the reason.
     pub skipped_rollbacks: BTreeMap<ServiceKey, String>,
     /// The compose services whose change stays *open*: it is neither accepted nor rolled back, and
@@ -89,6 +98,13 @@ pub struct Applied {
     pub evidence: Vec<ContainerEvidence>,
 }
 
+/// The last reply of a site after a change.
+pub struct SiteResult {
+    pub reply: LastReply,
+    /// A likely cause of its silence that is no fault of the change, with the remedy.
+    pub hint: Option<String>,
+}
+
 impl Applied {
     /// Returns the state of a run that has done nothing yet, from its first observation.
     pub fn new(observation: &Observation, record: &Record) -> Applied {
@@ -96,7 +112,12 @@ impl Applied {
         let all = observation.containers.iter().chain(&observation.outgoing);
         let running = all.filter(|c| c.state == State::Running);
         let ran_before = running.map(|c| c.id.clone()).collect();
-        Applied { ran_before, previous_commit: record.commit.clone(), ..Applied::default() }
+        Applied {
+            ran_before,
+            previous_commit: record.commit.clone(),
+            inherits_sites: record.pending.sites.is_some(),
+            ..Applied::default()
+        }
     }
 
     /// The action that was tried on a compose service.

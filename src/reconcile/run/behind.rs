@@ -4,20 +4,31 @@
 use super::plan::Plan;
 use crate::decide::closure::closure;
 use crate::decide::needs::{Edge, Keys};
-use crate::decide::plan::ServiceKey;
+use crate::decide::plan::{Desired, ServiceKey, ties};
 use crate::docker::engine::Container;
 use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::stack::declared;
+use crate::stacks::stack::{Stacks, declared};
 
 /// The relations that lead from a compose service to those that it needs for an answer.
 const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];
 
 /// Returns the compose services in `front`, and all that they depend on or name as a host.
 pub fn behind(plan: &Plan, front: impl IntoIterator<Item = ServiceKey>) -> Keys {
-    let mut graph = plan.target.graph();
-    for other in &plan.observation.containers {
-        let hosts = host_names(plan, other);
-        for stack in &plan.target.stacks.list {
+    let Plan { target, observation, .. } = plan;
+    behind_in(&target.stacks, &target.desired, &observation.containers, front)
+}
+
+/// The same for any service, with these `containers`.
+pub fn behind_in<'c>(
+    stacks: &Stacks,
+    desired: &Desired,
+    containers: impl IntoIterator<Item = &'c Container>,
+    front: impl IntoIterator<Item = ServiceKey>,
+) -> Keys {
+    let mut graph = stacks.dependencies().with_parents(ties(desired));
+    for other in containers {
+        let hosts = host_names(stacks, other);
+        for stack in &stacks.list {
             for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(it))
             {
                 graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, [other.key()]);
@@ -28,7 +39,7 @@ pub fn behind(plan: &Plan, front: impl IntoIterator<Item = ServiceKey>) -> Keys 
 }
 
 /// The names under which other containers reach this one.
-pub fn host_names(plan: &Plan, container: &Container) -> HostNames {
-    let definition = declared(&plan.target.stacks.list, &container.key()).map(|(_, it)| it);
+pub fn host_names(stacks: &Stacks, container: &Container) -> HostNames {
+    let definition = declared(&stacks.list, &container.key()).map(|(_, it)| it);
     HostNames::declared(&container.compose_service, definition, [container])
 }

@@ -13,6 +13,7 @@ use super::change::snapshot::Snapshotting;
 use super::change::todo::Todo;
 use super::change::{Applying, early, evidence, ordered, restarts, restore};
 use super::comparison::Comparison;
+use super::finish::lost_sites::SiteReview;
 use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
 use super::images::pull::Pulling;
@@ -66,6 +67,8 @@ pub enum Stage {
     Record(VecDeque<Applying>),
     /// The run has this result, and only has to tidy up and complete its report.
     CleanUp(Result<Outcome, Problem>),
+    /// Asks the sites that owe an answer, and may wait for them.
+    ReviewSites(Box<SiteReview>),
     /// The report is complete, or this problem replaces it.
     Done(Result<(), Problem>),
 }
@@ -122,6 +125,7 @@ impl Progress {
             | Stage::Build(..)
             | Stage::Pull(..)
             | Stage::CleanUp(_)
+            | Stage::ReviewSites(_)
             | Stage::Done(_) => Stage::Done(Err(problem)),
             // Containers may have changed, so the run ends with a full report. If the engine went
             // away meanwhile, the record notes that this is not the fault of the change.

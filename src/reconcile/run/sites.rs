@@ -8,8 +8,16 @@
 //! Only a site that answers now has to answer afterwards. The answers go into the record, which is
 //! stored before a file moves or a container stops, since nobody can ask the old version after a
 //! kill of renew.
+//!
+//! A stack that is taken down is held to no site. But it asks those that outlive it all the same: the
+//! sites behind its proxy, and its own if git gives them to another service. They owe an answer
+//! afterwards (`debts`).
+
+pub mod debts;
+pub mod others;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::behind::behind;
 use super::comparison::Comparison;
@@ -25,12 +33,20 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::sites::named::{self, Source, StackSite};
 use crate::reconcile::sites::proxies::{Proxies, Way, is_on_host};
 use crate::reconcile::sites::routers;
+use crate::secrets::hide;
 use crate::stacks::model::network::sites::labels;
 use crate::stacks::model::network::traefik;
-use crate::stacks::stack::declared;
+use crate::stacks::stack::{Stack, declared};
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
 use crate::sys::threads::overlap::side_by_side;
+use others::OthersInGit;
+
+/// The time for which Traefik may put off a change of its routes.
+pub const ROUTE_DELAY: Duration = Duration::from_secs(2);
+
+/// The most sites that one message names.
+pub const NAMED_MAX: usize = 3;
 
 /// A site with the name of its service.
 pub type ServiceSite = (String, StackSite);
@@ -60,23 +76,17 @@ pub fn ask_before(
         return Ok(());
     }
     record.pending.sites = None;
-    let Some((proxies, sites)) = held_to(scope, plan, record, &changed)? else { return Ok(()) };
-    let (at, timeout) = (scope.now(), scope.service.health.timeout);
-    let answered = side_by_side(&sites, |(service, named)| {
-        let (reply, way) = proxies.ask(named, None, timeout);
-        let (status, Way { proxy, origin, .. }) = reply.answer().zip(way)?;
-        let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
-        Some(AnsweredSite {
-            service: service.clone(),
-            site: named.site.to_string(),
-            status,
-            port: origin.port(),
-            proxy: proxy.key(),
-            proxy_container: proxy.id.0.clone(),
-            containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),
-        })
-    });
-    let answered = Vec::from_iter(answered.into_iter().flatten());
+    let mut answered = Vec::new();
+    let at = scope.now();
+    if let Some((proxies, sites)) = held_to(scope, plan, record, &changed)? {
+        answered = ask(scope, &proxies, &sites);
+    }
+    let passed_on = passed_on(scope, plan, record);
+    if !passed_on.is_empty() {
+        let proxies = Proxies::find(scope.cx.clients, passed_on.iter().map(|(_, named)| named))?;
+        let theirs = ask(scope, &proxies, &passed_on).into_iter();
+        answered.extend(theirs.map(|it| AnsweredSite { is_passed_on: true, ..it }));
+    }
     let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
     record.pending.sites =
         (!answered.is_empty()).then_some(SitesBefore { at, answered, addresses });
@@ -87,6 +97,50 @@ pub fn ask_before(
         log::warn!("{}: {problem}", scope.name());
     }
     Ok(())
+}
+
+/// Asks those of the `sites` that are not at rest, and returns those that answer.
+fn ask(scope: RunScope<'_>, proxies: &Proxies, sites: &[ServiceSite]) -> Vec<AnsweredSite> {
+    let timeout = scope.service.health.timeout;
+    let answered = side_by_side(sites, |(service, named)| {
+        let (reply, way) =
+            (!proxies.is_at_rest(named)).then(|| proxies.ask(named, None, timeout))?;
+        let (status, Way { proxy, origin, .. }) = reply.answer().zip(way)?;
+        let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
+        Some(AnsweredSite {
+            service: service.clone(),
+            site: named.site.to_string(),
+            status,
+            port: origin.port(),
+            proxy: proxy.key(),
+            proxy_container: proxy.id.0.clone(),
+            containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),
+            is_passed_on: false,
+        })
+    });
+    answered.into_iter().flatten().collect()
+}
+
+/// The sites of the release that git gives to another service, each with the name of that.
+fn passed_on(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<ServiceSite> {
+    if !scope.service.host_settings.verifies_sites() || is_ordered(record) {
+        return Vec::new();
+    }
+    let (target, mut in_git) = (of_target(scope, plan, record), OthersInGit::default());
+    let mut dropped = named::of_release(record);
+    dropped.retain(|old| target.iter().all(|new| new.site != old.site));
+    let with_heir = |named: StackSite| {
+        let heir =
+            others::all(scope).find(|it| in_git.names(scope, it, &named.site) == Some(true))?;
+        Some((heir.name.to_string(), named))
+    };
+    dropped.into_iter().filter_map(with_heir).collect()
+}
+
+/// Returns true after `renew rollback`. An earlier release may well lack a site, and a person has
+/// asked for it all the same.
+fn is_ordered(record: &Record) -> bool {
+    record.order.is_some() || record.hold.is_some()
 }
 
 /// Returns the note of `renew plan` that names the sites. Asks none of them.
@@ -100,7 +154,7 @@ pub fn foresee(
     let names: BTreeSet<String> = sites.iter().map(|(_, named)| named.site.to_string()).collect();
     let names = Vec::from_iter(names).join(", ");
     let note = format!("these sites must answer after the change, if they do before it: {names}");
-    Ok((!sites.is_empty()).then_some(note))
+    Ok((!sites.is_empty() && !scope.service.is_leaving()).then_some(note))
 }
 
 /// Warns of the routers that `actions` bring, and that another stack has too. This needs no setting.
@@ -129,15 +183,17 @@ pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<Stack
         return Vec::new();
     }
     let stacks = &plan.target.effective_stacks().list;
-    let has_typo = |key: &ServiceKey| {
-        declared(stacks, key).is_some_and(|(_, it)| traefik::has_typo(key, &labels(it)))
-    };
     let named = named::of_stacks(stacks, &record.settings.latest);
     let mut garbled = named::of_release(record);
-    garbled.retain(|old| {
-        old.servers.iter().any(has_typo) && named.iter().all(|it| it.site != old.site)
-    });
+    garbled
+        .retain(|old| has_typo(stacks, &old.servers) && named.iter().all(|it| it.site != old.site));
     [named, garbled].concat()
+}
+
+/// Returns true if one of these compose services has a label that Traefik would refuse.
+pub fn has_typo(stacks: &[Stack], keys: &Keys) -> bool {
+    keys.iter()
+        .any(|key| declared(stacks, key).is_some_and(|(_, it)| traefik::has_typo(key, &labels(it))))
 }
 
 /// The sites of the release that the target still names. Any other site of the target is new, and
@@ -169,6 +225,14 @@ pub fn of_others(scope: RunScope<'_>) -> Vec<ServiceSite> {
     sites
 }
 
+/// Joins the first few `sites` for the progress of a run, and hides secrets in them.
+pub fn listed(sites: impl Iterator<Item = String>) -> String {
+    let mut named = Vec::from_iter(sites);
+    let more = named.split_off(named.len().min(NAMED_MAX)).len();
+    named.extend((more > 0).then(|| format!("{more} more")));
+    hide(&named.join(", "))
+}
+
 /// Returns true if a run has begun to change the service of a `record`, and has not finished.
 pub fn is_changing(record: &Record) -> bool {
     let mut attempts = record.attempts.values().flat_map(|all| all.values());
@@ -193,13 +257,16 @@ fn held_to(
     record: &Record,
     changed: &Keys,
 ) -> Result<Option<(Proxies, Vec<ServiceSite>)>, Problem> {
-    // An earlier release may well lack a site, and a person has asked for it all the same.
-    let is_ordered = record.order.is_some() || record.hold.is_some();
-    if scope.service.host_settings.ignores_sites() || scope.service.is_leaving() || is_ordered {
+    if scope.service.host_settings.ignores_sites() || is_ordered(record) {
         return Ok(None);
     }
-    let is_changed = |named: &StackSite| changed.iter().any(|key| key.project == named.project);
-    let own = kept(&of_target(scope, plan, record), record);
+    // The project of a site may have another name in the target.
+    let target = of_target(scope, plan, record);
+    let is_changed = |old: &StackSite| {
+        let mut both = target.iter().filter(|new| new.site == old.site).chain([old]);
+        both.any(|named| changed.iter().any(|key| key.project == named.project))
+    };
+    let own = kept(&target, record);
     let mut sites = Vec::from_iter(own.into_iter().map(|it| (scope.name().to_owned(), it)));
     let changed_proxies = changed_proxies(plan, changed);
     if changed_proxies.is_empty() {

@@ -60,6 +60,7 @@ impl Verifying {
                 Verifying::Watch(soak, daemon, url @ None) => {
                     soak.advance(scope, plan, record, applied)?;
                     daemon.advance(scope, plan, applied)?;
+                    applied.verified_at = scope.now();
                     *url = Some(Box::new(UrlCheck::new(scope, plan, record, applied)));
                     continue;
                 }

@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use super::named::StackSite;
 use crate::clients::Clients;
 use crate::decide::plan::{ServiceKey, StopTool};
@@ -16,6 +18,7 @@ use crate::decide::sites::{Origin, Reply};
 use crate::docker::engine::{Container, State};
 use crate::health::ask_site;
 use crate::problem::Problem;
+use crate::state::sites::LastReply;
 use crate::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
 use crate::sys::net::ports::{Port, Protocol};
 
@@ -120,15 +123,12 @@ impl Proxies {
         best
     }
 
-    /// Returns true if a site must not be asked, because it has no container, or a request could
-    /// wake one that is stopped. Sablier does that, also for the database behind a running server.
+    /// Returns true if a site must not be asked, because none of its containers runs, or a request
+    /// could wake one that sleeps. Sablier does that, also for the database behind a running server.
     pub fn is_at_rest(&self, named: &StackSite) -> bool {
-        let rests = |it: &Container| !matches!(it.state, State::Running | State::Restarting);
-        let is_stopped = |server: &Container| self.containers_of(&server.key()).all(rests);
         let sleeps =
             |it: &Container| rests(it) && StopTool::of(&it.labels) == Some(StopTool::Sablier);
-        self.servers_of(named).next().is_none()
-            || self.servers_of(named).any(is_stopped)
+        self.servers_of(named).all(rests)
             || self.containers.iter().any(|it| it.project == named.project && sleeps(it))
     }
 
@@ -145,6 +145,17 @@ impl Proxies {
         let key = key.clone();
         self.containers.iter().filter(move |container| container.belongs_to(&key))
     }
+}
+
+/// Returns true if a container neither runs nor is about to.
+pub fn rests(container: &Container) -> bool {
+    !matches!(container.state, State::Running | State::Restarting)
+}
+
+/// The entry for a reply that has come `at` this time, and by this `way`.
+pub fn last_reply(reply: Reply, way: Option<Way<'_>>, at: DateTime<Utc>) -> LastReply {
+    let answered_on = reply.answer().and(way).map(|way| way.origin.port());
+    LastReply { at, words: reply.to_string(), answered_on }
 }
 
 /// Returns true if a container is in the host's network.

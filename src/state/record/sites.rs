@@ -35,6 +35,9 @@ pub(crate) struct AnsweredSite {
     pub proxy_container: String,
     /// The ids of the containers that worked in the stack of the site.
     pub containers: BTreeSet<String>,
+    /// True if the change passes the site on to that service. The site then cannot fail the change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_passed_on: bool,
 }
 
 /// One address of a container.

@@ -133,7 +133,7 @@ impl StateDir {
     pub fn clear(&self) {
         for folder in FOLDERS
             .iter()
-            .chain(&["self", "receivers", "departed", "stopped-orphans", "arrivals"])
+            .chain(&["self", "receivers", "departed", "stopped-orphans", "arrivals", "sites"])
             .map(|name| self.root.join(name))
         {
             let _ = match folder == self.models() {

@@ -13,6 +13,9 @@ use crate::sys::time::clock::{Clock, SystemClock};
 /// The time that a run without work takes on a slow host.
 const IDLE_RUN_MAX: Duration = Duration::from_secs(5);
 
+/// The longest wait for a lock that is held for one write, which may be slow on a busy SD card.
+const BRIEF_HOLD_MAX: Duration = Duration::from_secs(30);
+
 /// The lock of one service. Its holder may write the state of that service.
 #[derive(Debug)]
 pub struct ServiceLock {
@@ -65,6 +68,16 @@ impl StateDir {
     /// Fails like [`StateDir::lock`].
     pub(crate) fn lock_between_ticks(&self, service: &str) -> Result<ServiceLock, Problem> {
         self.lock_within(service, IDLE_RUN_MAX, (&SystemClock::default(), &Cancel::default()))
+    }
+
+    /// Takes the lock under which a run changes a file of sites, or takes its turn beside a proxy.
+    /// Nobody keeps it for longer than a write.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if a write hangs.
+    pub(crate) fn lock_sites(&self) -> Result<Lock, Problem> {
+        // No service has such a name.
+        take_soon(&self.root().join("locks").join("sites~"), "the list of sites")
     }
 
     /// Takes the lock that allows one build at a time. Returns `None` if it is taken.
@@ -120,6 +133,11 @@ impl StateDir {
             }
         })
     }
+}
+
+fn take_soon(path: &Path, subject: &str) -> Result<Lock, Problem> {
+    let waits: (&dyn Clock, _) = (&SystemClock::default(), &Cancel::default());
+    Lock::take(path, Files::OWN, BRIEF_HOLD_MAX, waits).map_err(|error| busy(subject, &error))
 }
 
 fn take_if_free(path: &Path, subject: &str) -> Result<Option<Lock>, Problem> {

@@ -84,6 +84,7 @@ kinds! {
     PausedForATime: Intended, Service(of_runs::paused_for_a_time), Resume;
     Quarantined: Urgent, Service(of_runs::quarantined), Retry;
     Failed: Urgent, Service(of_runs::failed);
+    LostSite: Urgent, Service(of_runs::lost_site);
     Gate: Urgent, Service(of_runs::gate);
     Refused: Urgent, Service(of_runs::refused), Accept;
     Accepted: Urgent, Service(of_runs::accepted);

@@ -8,7 +8,7 @@ use crate::decide::answers::WaitsFor;
 use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::{Reason, ServiceKey};
-use crate::problem::Cause;
+use crate::problem::{Cause, SITE_LOST};
 use crate::state::StoredKey::Known;
 use crate::state::history::{RunStatus, Sighting};
 use crate::state::{OrderStage, Pause};
@@ -62,6 +62,17 @@ pub(super) fn quarantined(service: &ServiceStatus, at: &Circumstances<'_>) -> Op
 /// Any other error of the last run.
 pub(super) fn failed(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
     failure(service, last_run(service).filter(|last| !is_quarantined(service, last))?, at)
+}
+
+/// A lost site that the error of the last run does not tell of.
+pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+    let error = last_run(service).and_then(|last| last.error.as_ref());
+    let is_told = error.is_some_and(|error| SITE_LOST.is(&error.reason));
+    let sites = &service.answers.sites;
+    let problem = sites.problem().filter(|_| !is_told)?;
+    let since = sites.losses().map(|(.., loss)| loss.at).min()?;
+    let message = service.record.hide_secrets(&problem.message);
+    Some(service.attention(SITE_LOST.key(), message, &problem.resolution).began(since))
 }
 
 pub(super) fn gate(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {

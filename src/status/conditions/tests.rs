@@ -23,6 +23,7 @@ use crate::status::{Live, ServiceStatus};
 const RELEASED: &str = include_str!("../../../tests/golden/service-record-v1.json");
 const ORDERED: &str = include_str!("../../../tests/golden/service-record-v1-order.json");
 const WATCHED: &str = include_str!("../../../tests/golden/events-summary-v1-watched.json");
+const SITES: &str = include_str!("../../../tests/golden/sites-v1.json");
 const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 
 /// A host with the service `shop`, whose `web` runs as git declares.
@@ -50,6 +51,9 @@ const CASES: &[Case] = &[
     (|it| it.ends("failed", "exited"), &[(Failed, Urgent)]),
     (|it| { it.ends("failed", "exited"); it.pause(None) }, &[(Paused, Urgent)]),
     (Host::roll_back, &[(Quarantined, CanWait)]),
+    (|it| { it.lose_site(); it.ends("failed", "site_lost") }, &[(Failed, Urgent)]),
+    (|it| { it.lose_site(); it.roll_back() }, &[(Quarantined, CanWait), (LostSite, Urgent)]),
+    (|it| { it.lose_site(); it.pause(Some(LONG_AGO)) }, &[(PausedForATime, Intended), (LostSite, Urgent)]),
     (|it| { it.roll_back(); it.sees(Health::Unhealthy, IncidentKind::Unhealthy) },
         &[(Quarantined, Urgent), (BadHealth, Shown)]),
     (|it| { it.roll_back(); it.sees(Health::Stopped, IncidentKind::Stopped) },
@@ -206,6 +210,10 @@ impl Host {
     fn ends(&mut self, result: &str, reason: &str) {
         let error = json!({ "reason": reason, "message": "", "resolution": "`renew retry shop`" });
         self.last(json!({ "result": result, "error": error }));
+    }
+
+    fn lose_site(&mut self) {
+        self.shop().answers.sites = serde_json::from_str(SITES).unwrap();
     }
 
     fn roll_back(&mut self) {

@@ -155,6 +155,13 @@ fn of_problem(plan: &Plan, key: ServiceKey, problem: Problem) -> Finding {
     Finding { fault, problem, role: Role::Beside }
 }
 
+/// Makes a finding of a lost `site`, which the compose service `key` serves.
+pub fn of_site(plan: &Plan, key: ServiceKey, site: &str, problem: Problem, role: Role) -> Finding {
+    let mut finding = of_problem(plan, key, problem);
+    finding.fault.target = sha256(&format!("{} {site}", finding.fault.target));
+    Finding { role, ..finding }
+}
+
 /// Gives the role `Error` to the findings that the `error` of the run describes, so that they are
 /// not reported twice. If no finding equals the error, because the run has added advice to it, the
 /// first finding with the same cause gets the role.

@@ -170,7 +170,8 @@ impl UrlCheck {
                 return Ok(());
             }
         }
-        clients.show(Doing::new(Phase::Verifying, "the sites"));
+        let (detail, left) = (self.sites.describe(), patience.checked_sub(now - self.since));
+        clients.show(Doing { detail, left, ..Doing::new(Phase::Verifying, "the sites") });
         Err(poll_again(clients, ASK_EVERY))
     }
 
@@ -307,7 +308,7 @@ fn running_dependents<'c>(
     // action for it, since an earlier run has then made the change.
     let is_new = applied.action(key).is_none_or(Action::makes);
     let replaced = containers.iter().find(|container| is_new && container.belongs_to(key));
-    let hosts = replaced.map(|it| host_names(plan, it));
+    let hosts = replaced.map(|it| host_names(&plan.target.stacks, it));
     let needed = plan.target.graph().dependencies_of(key, DECLARED);
     containers.iter().filter(move |other| {
         let Some((replaced, hosts)) = replaced.zip(hosts.as_ref()) else { return false };

@@ -1,8 +1,9 @@
 //! The part of the check after a change (`own_url`) that asks the sites. Changes no container.
 //!
 //! A site that answered before the change is *owed*: it is asked until it answers, or the time is
-//! over. Its silence then speaks against the change, unless `excuses` finds another cause. Any other
-//! site of a changed stack is asked only so that the notice can say that it does not answer.
+//! over. Its silence then speaks against the change, unless `excuses` finds another cause. A site
+//! whose silence is excused anyway is not waited for. Any other site of a changed stack is asked only
+//! so that the notice can say that it does not answer.
 
 mod excuses;
 
@@ -13,27 +14,25 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{ServiceKey, Step};
 use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Reply};
 use crate::problem::{Problem, SITE_SILENT};
-use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::applied::{Applied, SiteResult};
 use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::sites;
+use crate::reconcile::run::sites::others::OthersInGit;
+use crate::reconcile::run::sites::{self, NAMED_MAX, ROUTE_DELAY};
 use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::Proxies;
+use crate::reconcile::sites::proxies::{Proxies, last_reply};
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, SitesBefore};
+use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
-use excuses::{Excuses, GitChanges};
+use excuses::Excuses;
 
-/// The time for which Traefik may put off a change of its routes.
-const ROUTE_DELAY: Duration = Duration::from_secs(2);
 /// The time for which a container has run when it gets its first verdict.
 const FIRST_VERDICT: Duration = Duration::from_secs(1);
 /// The time that a program gets to read its files after a signal. It has no soak.
 const RELOAD_TIME: Duration = Duration::from_secs(1);
-/// The most sites that one message names.
-const NAMED_MAX: usize = 3;
 
 /// The sites of one change that have not answered yet.
 #[derive(Default)]
@@ -42,7 +41,7 @@ pub struct SiteCheck {
     before: SitesBefore,
     /// The compose services of the change.
     changed: Keys,
-    git_changes: GitChanges,
+    in_git: OthersInGit,
     /// The monotonic time before which an answer may come from the configuration before a signal,
     /// or by the route of the old labels: a new container often gets the address of the old one.
     due: Duration,
@@ -82,8 +81,8 @@ impl Watched {
     }
 
     /// The warning for a site that does not answer, and fails nothing.
-    fn warning(&self, more: &str) -> Problem {
-        site_silent(format!("{} does not answer ({}){more}", self.named.site, self.reply))
+    fn warning(&self) -> Problem {
+        site_silent(format!("{} does not answer ({})", self.named.site, self.reply))
     }
 
     /// The warning for a site that answered by https before, and answers on this `port` now.
@@ -107,7 +106,8 @@ impl SiteCheck {
         let before = record.pending.sites.clone().unwrap_or_default();
         let answered = |service: &str, named: &StackSite| {
             let site = named.site.to_string();
-            before.answered.iter().find(|it| it.service == service && it.site == site).cloned()
+            let mut held_to = before.answered.iter().filter(|it| !it.is_passed_on);
+            held_to.find(|it| it.service == service && it.site == site).cloned()
         };
         // Healing and a rollback bring nothing new, so they ask only what is owed.
         let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
@@ -115,6 +115,9 @@ impl SiteCheck {
             && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
         let target = sites::of_target(scope, plan, record);
         let kept = sites::kept(&target, record);
+        // A site with an older debt is asked at the end of the run.
+        let known = KnownSites::of(&scope.cx.state, scope.name()).unwrap_or_default();
+        let has_debt = |named: &StackSite| known.debts().any(|it| *it.0 == named.site.to_string());
         let now = scope.cx.clients.clock.monotonic();
         let (soak, mut duties) = (scope.service.verify.soak, Vec::new());
         for named in target {
@@ -122,7 +125,7 @@ impl SiteCheck {
             let duty = match answered(scope.name(), &named) {
                 Some(before) if has(changed) => Duty::Own(before),
                 Some(before) => Duty::Proxied(before),
-                None if !is_told || !has(&deployed) => continue,
+                None if !is_told || !has(&deployed) || has_debt(&named) => continue,
                 None if kept.iter().any(|old| old.site == named.site) => Duty::Told(now),
                 None => Duty::Told(now + (ROUTE_DELAY + FIRST_VERDICT).saturating_sub(soak)),
             };
@@ -159,6 +162,12 @@ impl SiteCheck {
         self.was_asked && self.open.iter().any(|it| it.before().is_some())
     }
 
+    /// Names the sites that are still waited for, each with its last reply.
+    pub fn describe(&self) -> String {
+        let asked = self.open.iter().filter(|_| self.was_asked);
+        sites::listed(asked.map(|it| format!("{} ({})", it.named.site, it.reply)))
+    }
+
     /// Returns true if no site is left to ask.
     pub fn is_done(&self) -> bool {
         self.open.is_empty()
@@ -189,28 +198,33 @@ impl SiteCheck {
         self.was_asked = true;
         let (clients, timeout) = (scope.cx.clients, scope.service.health.timeout);
         let proxies = Proxies::find(clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, git_changes, .. } = self;
-        let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, git_changes };
+        let SiteCheck { open, before, changed, in_git, .. } = self;
+        let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
         // A request to a stack that has begun its own change could pass for a customer's, and keep
         // its snapshot from being restored.
         open.retain(|it| match &it.duty {
             _ if proxies.is_at_rest(&it.named) => false,
-            Duty::Proxied(before) => !excuses.has_changed(&before.service),
+            Duty::Proxied(before) => !excuses.is_changing(&before.service),
             Duty::Own(_) | Duty::Told(_) => true,
         });
         let ask = |it: &Watched| proxies.ask(&it.named, it.before().map(|it| &it.proxy), timeout);
-        let replies = side_by_side(open, ask);
+        let (asked_at, replies) = (scope.now(), side_by_side(open, ask));
         for (watched, (reply, way)) in std::mem::take(open).into_iter().zip(replies) {
             let watched = Watched { reply, ..watched };
-            let port = way.map(|way| way.origin.port());
+            let result = SiteResult { reply: last_reply(reply, way, asked_at), hint: None };
+            let port = result.reply.answered_on;
+            let service = watched.before().map_or(scope.name(), |it| &it.service).to_owned();
+            let of_service = applied.site_results.entry(service).or_default();
+            of_service.insert(watched.named.site.to_string(), result);
             match &watched.duty {
-                _ if reply.answer().is_some() => {
-                    applied.site_warnings.extend(watched.lost_https(port))
-                }
+                _ if port.is_some() => applied.site_warnings.extend(watched.lost_https(port)),
                 Duty::Told(until) if clients.clock.monotonic() >= *until => {
-                    applied.site_warnings.push(watched.warning(""));
+                    applied.site_warnings.push(watched.warning());
                 }
                 Duty::Proxied(before) if excuses.is_disturbed(&watched.named, before)? => {}
+                Duty::Own(before) if excuses.lacks_a_server(&watched.named, before) => {}
+                Duty::Own(before) | Duty::Proxied(before)
+                    if excuses.is_proxy_disturbed(&watched.named, before)? => {}
                 Duty::Own(_) | Duty::Proxied(_) | Duty::Told(_) => open.push(watched),
             }
         }
@@ -223,7 +237,7 @@ impl SiteCheck {
     }
 
     /// Ends the wait after `patience`. Returns the compose services against which the silent sites
-    /// speak, each with the message. The sites that speak against none become warnings.
+    /// speak, each with the message.
     pub fn conclude(
         &mut self,
         scope: RunScope<'_>,
@@ -232,16 +246,17 @@ impl SiteCheck {
         patience: Duration,
     ) -> Result<Vec<(ServiceKey, String)>, Problem> {
         let proxies = Proxies::find(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, git_changes, .. } = self;
-        let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, git_changes };
+        let SiteCheck { open, before, changed, in_git, .. } = self;
+        let excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
         let mut silent: Vec<(Keys, String)> = Vec::new();
         for watched in std::mem::take(open) {
             let Some(before) = watched.before() else {
-                applied.site_warnings.push(watched.warning(""));
+                applied.site_warnings.push(watched.warning());
                 continue;
             };
-            if let Some(excuse) = excuses.find(&watched.named, before, watched.reply)? {
-                applied.site_warnings.push(watched.warning(&format!(" any more; {excuse}")));
+            if let Some(hint) = excuses.outdated_address(&watched.named, before, watched.reply)? {
+                let of_service = applied.site_results.entry(before.service.clone()).or_default();
+                of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
                 continue;
             }
             // If the site is meant to go, its owner has to know where git still names it.

@@ -1,42 +1,34 @@
 //! Finds the reasons for which a silent site proves nothing against a change. Changes nothing.
 //!
+//! An excuse only keeps a change from being rolled back. The site still owes its answer (`sites::debts`).
+//!
 //! An answer needs two parties, the proxy and the site's own stack, and a change is to blame only if
 //! the other party has stayed as it was. A party is disturbed if one of its containers has stopped or
-//! restarted, or if its service changes too. That includes a change that is still to come: if one
-//! commit gives `shop` another port and the Caddyfile another upstream, neither works until both
-//! runs are through.
+//! restarted, or if it changes too. That includes a change that is still to come: if one commit gives
+//! `shop` another port and the Caddyfile another upstream, neither works until both runs are through.
+//! The proxy is its own container with what that needs, and not its whole stack.
 //!
 //! The last excuse is a proxy such as nginx, which looks the name of `web` up only when it starts.
 //! The new `web` may be good, and a rollback might only give it a third address.
 
-use std::collections::BTreeMap;
-
-use crate::config::Service;
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Changes, Desired, ServiceKey};
-use crate::decide::sites::{Reply, Site};
+use crate::decide::plan::ServiceKey;
+use crate::decide::sites::Reply;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::is_changing;
-use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::Proxies;
-use crate::secrets;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::secrets::of_service;
-use crate::state::Record;
+use crate::reconcile::run::sites::others::{self, OthersInGit};
+use crate::reconcile::sites::named::{Source, StackSite};
+use crate::reconcile::sites::proxies::{Proxies, rests};
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
-use crate::state::runs::compared::Compared;
+use crate::state::runs::running_change::RunningChange;
 
 /// The proxies that look a name up for each connection.
 const FOLLOWS_ADDRESSES: &[&str] = &["caddy", "traefik"];
 /// The programs that by default do so only at their start.
 const KEEPS_ADDRESSES: &[&str] = &["nginx", "openresty", "haproxy"];
-
-/// What the target commit declares for other services, by name; `None` if it does not resolve.
-pub type GitChanges = BTreeMap<String, Option<(Stacks, Desired)>>;
 
 /// The facts from which the excuses of one change are found.
 pub struct Excuses<'a> {
@@ -46,23 +38,17 @@ pub struct Excuses<'a> {
     pub before: &'a SitesBefore,
     /// The compose services of the change.
     pub changed: &'a Keys,
-    pub git_changes: &'a mut GitChanges,
+    pub in_git: &'a mut OthersInGit,
 }
 
 impl Excuses<'_> {
-    /// Returns the excuse, in words, for an owed site whose last reply was `reply`.
-    pub fn find(
-        &mut self,
-        named: &StackSite,
-        answered: &AnsweredSite,
-        reply: Reply,
-    ) -> Result<Option<String>, Problem> {
-        if self.is_proxy_disturbed(named, answered)? {
-            let why =
-                "its proxy has stopped or is changing, so that does not count against this change";
-            return Ok(Some(why.to_owned()));
-        }
-        self.outdated_address(named, answered, reply)
+    /// Returns true if a compose service that may serve a site has worked before the change, and
+    /// somebody has stopped it since.
+    pub fn lacks_a_server(&self, named: &StackSite, answered: &AnsweredSite) -> bool {
+        let has_stopped = |it: &Container| rests(it) && answered.containers.contains(&it.id.0);
+        self.proxies
+            .servers_of(named)
+            .any(|it| has_stopped(it) && !self.changed.contains(&it.key()))
     }
 
     /// Returns true if the stack of a site, which is no part of this change, has not stayed as it
@@ -81,17 +67,21 @@ impl Excuses<'_> {
         let Some(other) = other.filter(|_| answered.service != self.scope.name()) else {
             return Ok(false);
         };
-        Ok(self.is_to_change(other, &named.project) || !self.is_in_git(other, &named.site))
+        let record = self.scope.cx.state.record(&answered.service);
+        let to_change = self.in_git.to_change(self.scope, other);
+        Ok(record.is_ok_and(|it| it.at > Some(self.before.at))
+            || to_change.iter().any(|key| key.project == named.project)
+            || self.in_git.names(self.scope, other, &named.site) == Some(false))
     }
 
-    /// Returns true if another service has been changed since the sites were asked, or is being
-    /// changed.
-    pub fn has_changed(&self, service: &str) -> bool {
-        let has_changed = |it: Record| is_changing(&it) || it.at > Some(self.before.at);
-        service != self.scope.name() && self.scope.cx.state.record(service).is_ok_and(has_changed)
+    /// Returns true if another service is being changed.
+    pub fn is_changing(&self, service: &str) -> bool {
+        service != self.scope.name()
+            && self.scope.cx.state.record(service).is_ok_and(|it| is_changing(&it))
     }
 
-    fn is_proxy_disturbed(
+    /// Returns true if the proxy of a site is no part of this change, and has not stayed as it was.
+    pub fn is_proxy_disturbed(
         &mut self,
         named: &StackSite,
         answered: &AnsweredSite,
@@ -107,16 +97,26 @@ impl Excuses<'_> {
             let runs = self.proxies.containers_of(proxy).any(|it| it.state == State::Running);
             return Ok(!is_part && !runs);
         }
-        let (config, state) = (self.scope.cx.config, &self.scope.cx.state);
-        let has_proxy = |other: &&Service| {
-            let name = other.name.as_str();
-            name != self.scope.name()
-                && state.record(name).is_ok_and(|it| it.service(proxy).is_some())
-        };
-        let changes = config.here().find(has_proxy).is_some_and(|other| {
-            self.has_changed(other.name.as_str()) || self.is_to_change(other, &proxy.project)
-        });
-        Ok(changes || self.undisturbed(&answered.proxy_container)?.is_none())
+        if self.undisturbed(&answered.proxy_container)?.is_none() {
+            return Ok(true);
+        }
+        let Some((other, record)) = others::owner_of(self.scope, proxy) else { return Ok(false) };
+        let (name, state) = (other.name.as_str(), &self.scope.cx.state);
+        let parts = self.in_git.parts_of(self.scope, other, proxy, &self.proxies.containers);
+        // Collect the compose services whose change is to come, is under way, or is over.
+        let mut changing = self.in_git.to_change(self.scope, other);
+        let begun = RunningChange::of(state, name).filter(RunningChange::has_begun);
+        changing.extend(begun.into_iter().flat_map(|change| change.changing));
+        changing.extend(record.data.stopped.iter().cloned());
+        let recent = others::changed_since(state, name, &record, self.before.at);
+        changing.extend(recent.into_iter().flat_map(|change| change.keys));
+        let is_open = |key| record.attempt(key).is_some_and(|attempt| !attempt.ended);
+        if parts.iter().any(|key| changing.contains(key) || is_open(key)) {
+            return Ok(true);
+        }
+        // A part has been replaced without a new release, as in a rollback.
+        let mut containers = parts.iter().flat_map(|key| self.proxies.containers_of(key));
+        Ok(containers.any(|it| it.created > Some(self.before.at)))
     }
 
     /// Returns a container if it works, and has run without a break since the sites were asked.
@@ -127,55 +127,8 @@ impl Excuses<'_> {
         Ok(seen.filter(|seen| seen.started_at <= Some(self.before.at)))
     }
 
-    /// Returns true if the target commit changes a `project` of another service, and no run of that
-    /// service has dealt with it yet. What such a run has failed with or left undone is not coming.
-    fn is_to_change(&mut self, other: &Service, project: &str) -> bool {
-        let (cx, name) = (self.scope.cx, other.name.as_str());
-        let is_dealt_with = Compared::of(&cx.state, name).is_some_and(|compared| match &cx.head {
-            Some(head) => head.upholds(name, &compared),
-            None => compared.tree == cx.target.tree,
-        });
-        let Some(record) = cx.state.record(name).ok().filter(|_| !is_dealt_with) else {
-            return false;
-        };
-        let Some((stacks, desired)) = self.in_git(other) else { return false };
-        let differs = |key: &ServiceKey| match (record.service(key), desired.service(key)) {
-            (Some(old), Some(new)) => {
-                stacks.comparable_hash(key, old) != new.definition
-                    && old.compared_sha256() != new.definition
-                    || (&old.files, old.replicas) != (&new.files, new.replicas)
-            }
-            _ => true,
-        };
-        let keys =
-            record.services().map(|(key, _)| key).chain(desired.services().map(|(key, _)| key));
-        keys.filter(|key| key.project == project).any(|key| differs(&key))
-    }
-
-    /// Returns false if the target commit has taken a site away from another service, or has
-    /// switched its check off.
-    fn is_in_git(&mut self, other: &Service, site: &Site) -> bool {
-        let Some((stacks, _)) = self.in_git(other) else { return true };
-        let blocks = stacks.settings.as_ref().map_or(&[][..], |it| &it.blocks);
-        other.with_settings(blocks).host_settings.verifies_sites()
-            && named::of_stacks(&stacks.list, blocks).iter().any(|it| it.site == *site)
-    }
-
-    /// Resolves another service at the target commit, at most once. One that does not resolve will
-    /// not change.
-    fn in_git(&mut self, other: &Service) -> Option<&(Stacks, Desired)> {
-        let cx = self.scope.cx;
-        let resolve = || {
-            secrets::know(of_service(other));
-            let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients).ok()?;
-            let desired = read_desired(&stacks, other, cx.git.top(), &Changes::Allowed);
-            stacks.fallen_back.is_none().then_some((stacks, desired))
-        };
-        self.git_changes.entry(other.name.to_string()).or_insert_with(resolve).as_ref()
-    }
-
     /// Says which container in front of a site may still call an address that the change has ended.
-    fn outdated_address(
+    pub fn outdated_address(
         &self,
         named: &StackSite,
         answered: &AnsweredSite,
