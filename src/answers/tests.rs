@@ -27,9 +27,9 @@ struct Host {
 }
 
 fn deployment(head: &Head) -> RunningChange {
-    let (steps, detail, until) = Default::default();
+    let (steps, detail, until, turn) = Default::default();
     let (by, changing) = (ChildRecord::own(), [web()].into());
-    RunningChange { by, tree: head.tree.clone(), changing, steps, detail, until }
+    RunningChange { by, tree: head.tree.clone(), changing, steps, detail, until, turn }
 }
 
 fn web() -> ServiceKey {

@@ -10,7 +10,7 @@ use crate::decide::plan::ServiceKey;
 use crate::secrets::hide;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::runs::running_change::{ChangeStep, RunningChange};
+use crate::state::runs::running_change::{ChangeStep, ProxyTurn, RunningChange};
 use crate::sys::process::child_record::ChildRecord;
 use crate::sys::time::clock::Clock;
 
@@ -87,6 +87,19 @@ impl Tracker {
         }
     }
 
+    /// Returns true between the beginning of the run's turn and its end.
+    pub fn has_turn(&self) -> bool {
+        self.posted.as_ref().is_some_and(|change| change.turn.is_some())
+    }
+
+    /// Publishes that the run has this `turn`, or none any more. It must have shown a step.
+    pub fn set_turn(&mut self, turn: Option<ProxyTurn>) {
+        if let Some(change) = self.posted.as_mut().filter(|it| it.turn != turn) {
+            change.turn = turn;
+            change.post(&self.state, &self.service);
+        }
+    }
+
     pub fn show(&mut self, doing: Doing, clock: &dyn Clock) {
         let (now, monotonic) = (clock.now(), clock.monotonic());
         let step = ChangeStep {
@@ -102,6 +115,7 @@ impl Tracker {
             steps: Vec::new(),
             detail: String::new(),
             until: None,
+            turn: None,
         });
         let until = doing.left.and_then(|it| now.checked_add_signed(TimeDelta::from_std(it).ok()?));
         let is_next = change.steps.last().is_none_or(|last| last.words() != step.words());

@@ -59,7 +59,7 @@ use crate::state::runs::skipped;
 use crate::state::{Record, ServiceLock};
 use crate::sys::process::child_record::ChildRecord;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
-use admit::{Admission, handover};
+use admit::{handover, proxy_turn};
 use change::todo::Todo;
 use change::{files, restarts};
 use finish::{outcome, summary};
@@ -135,7 +135,16 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             // Start the containers that are down first, so that a slow pull does not delay them.
             restarts::apply(early_starts, scope, plan, record, applied, report)?;
             pulling.advance(scope, plan, record, &applied.tried)?;
-            Stage::Admit(Admission::default())
+            Stage::turn_or_admit(scope, plan, record)?
+        }
+        // A proxy and its apps change one after the other, so that a silent site has one suspect.
+        Stage::AwaitTurn(wait, meanwhile, inner) => {
+            if inner.is_some() || wait.has_waited() && meanwhile.needs_healing(scope, record) {
+                let healed = advance(scope.beside_build(), record, inner);
+                meanwhile.conclude(scope, healed, record)?;
+            }
+            wait.advance(scope, plan, record, applied)?;
+            Stage::pull(scope, plan, record)?
         }
         // 8. Admit
         // Check the plan before any container stops.
@@ -183,6 +192,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         Stage::CleanUp(end) => {
             // Restart a proxy whose upstream container has come back at another IP address.
             restarts::follow_addresses(scope, plan, applied);
+            proxy_turn::end(scope);
             match summary::finish(scope, plan, record, applied, end, report) {
                 Ok(()) => Stage::ReviewSites(Box::default()),
                 failed => Stage::Done(failed),

@@ -123,7 +123,7 @@ impl fmt::Display for Why {
             Why::Unusable(Unusable::Settings) => write!(out, "its x-renew is valid"),
             Why::Unusable(Unusable::EnvFile) => write!(out, "the env file can be read"),
             Why::Unusable(Unusable::Stack) => write!(out, "the target resolves"),
-            Why::Build => write!(out, "the build has ended"),
+            Why::Build => write!(out, "the build or the wait has ended"),
             Why::Download => write!(out, "the newer commit has arrived"),
             Why::Rollback => write!(out, "the rollback is done or called off"),
             Why::Window(time) => write!(out, "{time}"),

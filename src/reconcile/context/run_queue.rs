@@ -254,6 +254,12 @@ impl RunQueue {
         self.0.borrow().pending.contains(name)
     }
 
+    /// Returns true if the run of `other` is yet to come in this pass, and that of `name` may be
+    /// postponed for it.
+    pub fn may_yield_to(&self, name: &str, other: &str) -> bool {
+        self.is_pending(other) && !self.is_deadlocked(name)
+    }
+
     /// Returns true if a service has finished its run.
     pub fn has_run(&self, name: &str) -> bool {
         self.0.borrow().finished.contains(name)

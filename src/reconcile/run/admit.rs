@@ -19,6 +19,7 @@ mod own_stack;
 mod paused_dependents;
 pub mod pre_script;
 pub mod preflight;
+pub mod proxy_turn;
 pub mod running_hooks;
 pub mod shared_resources;
 pub mod succession;

@@ -5,6 +5,7 @@
 use std::cell::LazyCell;
 use std::collections::VecDeque;
 
+use super::admit::proxy_turn::TurnWait;
 use super::admit::running_hooks::HookWait;
 use super::admit::{Admission, Course};
 use super::applied::Applied;
@@ -51,6 +52,8 @@ pub enum Stage {
     /// Starts the containers that are down, so that a slow pull does not delay them, and then waits
     /// for the images.
     Pull(VecDeque<Applying>, Box<Pulling>),
+    /// Waits for the change of the proxy or of its apps, or for the run that heals meanwhile.
+    AwaitTurn(Box<TurnWait>, Meanwhile, Box<Option<Progress>>),
     /// Checks the plan before any container stops, and waits for the locks that the change needs.
     Admit(Admission),
     /// Waits for the snapshot.
@@ -89,7 +92,9 @@ impl Progress {
             }
             // Before a step that may take long, publish which compose services get another version,
             // as opposed to being healed.
-            Stage::AwaitHooks(_) | Stage::Build(..) | Stage::Snapshot(_) if !scope.is_inner() => {
+            Stage::AwaitHooks(_) | Stage::Build(..) | Stage::AwaitTurn(..) | Stage::Snapshot(_)
+                if !scope.is_inner() =>
+            {
                 let memory = LazyCell::new(|| record.memory());
                 let comparison = Comparison::new(&self.plan, record);
                 // Before the first release, every action is a change. Later it is one if the
@@ -124,6 +129,7 @@ impl Progress {
             Stage::AwaitHooks(_)
             | Stage::Build(..)
             | Stage::Pull(..)
+            | Stage::AwaitTurn(..)
             | Stage::CleanUp(_)
             | Stage::ReviewSites(_)
             | Stage::Done(_) => Stage::Done(Err(problem)),
@@ -164,6 +170,18 @@ impl Stage {
             Some(pulling) => {
                 Stage::Pull(early::starts(scope, plan, record)?.into_iter().collect(), pulling)
             }
+            None => Stage::turn_or_admit(scope, plan, record)?,
+        })
+    }
+
+    /// Chooses the stage after the pulls: the turn of a change that bears on sites, or else the checks.
+    pub fn turn_or_admit(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+    ) -> Result<Stage, Problem> {
+        Ok(match TurnWait::begin(scope, plan, record)? {
+            Some(wait) => Stage::AwaitTurn(Box::new(wait), Meanwhile::default(), Box::default()),
             None => Stage::Admit(Admission::default()),
         })
     }

@@ -38,6 +38,8 @@ pub struct RunScope<'a> {
     /// How the compose services compare with git, as this run or one of its inner runs has last
     /// found. It is stored when the run ends.
     pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,
+    /// True if the update window counts as open, since it was when the run began to wait for its turn.
+    pub(crate) is_in_window: bool,
 }
 
 /// The purpose of a run.
@@ -49,7 +51,8 @@ pub enum RunKind {
     Plan,
     /// It says what a push would do.
     PushPlan,
-    /// It heals the current release while the run that started it builds an image.
+    /// It heals the current release while the run that started it builds an image, or waits for its
+    /// turn beside a proxy.
     HealDuringBuild,
     /// It rolls back the change of the run that started it, and is never rolled back itself.
     Rollback,
@@ -73,6 +76,7 @@ impl<'a> RunScope<'a> {
             kind: Plan,
             traffic: None,
             compared: None,
+            is_in_window: false,
         }
     }
 

@@ -139,7 +139,7 @@ fn passed_on(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<ServiceSi
 
 /// Returns true after `renew rollback`. An earlier release may well lack a site, and a person has
 /// asked for it all the same.
-fn is_ordered(record: &Record) -> bool {
+pub fn is_ordered(record: &Record) -> bool {
     record.order.is_some() || record.hold.is_some()
 }
 
@@ -213,11 +213,15 @@ pub fn kept(target: &[StackSite], record: &Record) -> Vec<StackSite> {
 
 /// The deployed sites of the other services that have the setting, and are not changing themselves.
 pub fn of_others(scope: RunScope<'_>) -> Vec<ServiceSite> {
+    of_others_where(scope, |record| !is_changing(record))
+}
+
+/// Like [`of_others`], for the services whose record `counts`.
+pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) -> Vec<ServiceSite> {
     let mut sites = Vec::new();
-    for other in scope.cx.config.here().filter(|it| it.contained.is_none() && !it.is_leaving()) {
+    for other in others::all(scope).filter(|it| it.contained.is_none() && !it.is_leaving()) {
         let name = other.name.as_str();
-        let record = (name != scope.name()).then(|| scope.cx.state.record(name).ok()).flatten();
-        let Some(record) = record.filter(|record| !is_changing(record)) else { continue };
+        let Some(record) = scope.cx.state.record(name).ok().filter(&counts) else { continue };
         if other.with_settings(&record.settings.latest).host_settings.verifies_sites() {
             sites.extend(named::of_release(&record).into_iter().map(|it| (name.to_owned(), it)));
         }
@@ -289,13 +293,14 @@ fn held_to(
 
 /// The compose services that may be a proxy, and that change or need something that does, such as a
 /// filter for the engine's socket.
-fn changed_proxies(plan: &Plan, changed: &Keys) -> Keys {
+pub fn changed_proxies(plan: &Plan, changed: &Keys) -> Keys {
     let proxies =
         plan.observation.containers.iter().filter(|it| may_be_proxy(it)).map(Container::key);
     proxies.filter(|proxy| !behind(plan, [proxy.clone()]).is_disjoint(changed)).collect()
 }
 
-fn may_be_proxy(container: &Container) -> bool {
+/// Returns true if a container has port 80 or 443 of the host, or may have.
+pub fn may_be_proxy(container: &Container) -> bool {
     is_on_host(container)
         || container.ports.iter().any(|it| [HTTPS_PORT, HTTP_PORT].contains(&it.number))
 }

@@ -279,7 +279,7 @@ impl Target {
     /// Lets all changes wait if no update window is open, as may be the case after a long pull. A
     /// window that has opened meanwhile is left to the next run, because nothing was pulled for it.
     pub fn check_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
-        if self.waiting.of_all().is_some() {
+        if self.waiting.of_all().is_some() || scope.is_in_window {
             return Ok(());
         }
         let (changes, problem) =

@@ -1,5 +1,6 @@
 //! The progress of the change that a run is making, for other processes to show. It counts only while the
-//! process that wrote it lives, so it is never synced to the disk. No run decides by it.
+//! process that wrote it lives, so it is never synced to the disk. Other runs read it to keep out of the
+//! way of a change, and lose nothing but that if it is missing.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -33,6 +34,25 @@ pub(crate) struct RunningChange {
     pub detail: String,
     /// The time at which the present step ends at the latest.
     pub until: Option<DateTime<Utc>>,
+    /// Its part among the proxy and the apps, from the moment at which it may begin until its verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<ProxyTurn>,
+}
+
+/// How a change of nothing but pulled images bears on sites.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ProxyTurn {
+    /// True if it changes a stack whose sites are checked.
+    pub has_sites: bool,
+    /// The other services whose proxy it changes.
+    pub serves: BTreeSet<String>,
+}
+
+impl ProxyTurn {
+    /// Returns true if it changes the proxy in front of the `other` change, which is of that `service`.
+    pub fn is_in_front_of(&self, service: &str, other: &ProxyTurn) -> bool {
+        other.has_sites && self.serves.contains(service)
+    }
 }
 
 /// One step of a deployment.
@@ -60,11 +80,16 @@ impl ChangeStep {
 impl RunningChange {
     /// The change of a service, if a living process makes one.
     pub fn of(state: &StateDir, service: &str) -> Option<RunningChange> {
+        RunningChange::last_posted(state, service).filter(|change| change.by.is_alive())
+    }
+
+    /// The change of a service, also if its run was killed.
+    pub fn last_posted(state: &StateDir, service: &str) -> Option<RunningChange> {
         // The file is overwritten in place, so a reader may rarely meet parts of two versions.
         for _ in 0..3 {
             let text = file::read(&path(state, service)).ok()??;
-            if let Ok(change) = serde_json::from_slice::<RunningChange>(&text) {
-                return change.by.is_alive().then_some(change);
+            if let Ok(change) = serde_json::from_slice(&text) {
+                return Some(change);
             }
         }
         None

@@ -272,7 +272,7 @@ fn exchange(
 
 /// Moves the run to a later place in this pass. The returned problem ends the run and is never
 /// shown.
-fn postpone(scope: RunScope<'_>) -> Problem {
+pub(super) fn postpone(scope: RunScope<'_>) -> Problem {
     scope.cx.queue.postpone(scope.name());
     Problem::interrupted()
 }

@@ -1,4 +1,4 @@
-//! Keeps the current release up while a run builds.
+//! Keeps the current release up while a run builds, or waits for its turn beside a proxy.
 //!
 //! A build can take many minutes, and its run holds the lock of the service, so no other run could
 //! restart a `db` that crashes meanwhile. The building run therefore polls the containers, and
