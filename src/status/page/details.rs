@@ -2,7 +2,9 @@
 
 use chrono::Local;
 
-use super::markup::{Aside, commit, escape, in_the_past, link, term, with_code, with_commands};
+use super::markup::{
+    Aside, anchor, commit, escape, in_the_past, link, term, with_code, with_commands,
+};
 use super::tone::badges;
 use crate::config::Service;
 use crate::decide::plan::Reason;
@@ -28,6 +30,7 @@ pub(super) fn list(
 ) -> String {
     let now = status.at;
     let mut html = term("Now", compose_services(aside, stored));
+    html += &term("Sites", sites(stored));
     // Any other failure has a card, and a line in the row.
     if let Some((undone, error)) = aside.undone(&stored.name).zip(stored.error()) {
         html += &term("Reason", [aside.html(&in_the_past(&error.message))]);
@@ -88,6 +91,21 @@ fn compose_services(aside: Aside<'_>, stored: &ServiceStatus) -> Vec<String> {
         Some(format!("<b>{name}</b> {badges} {detail}"))
     });
     answers.collect()
+}
+
+/// Each site as a link, with the last reply that a run has got. One with a secret in it is no link.
+fn sites(stored: &ServiceStatus) -> impl Iterator<Item = String> {
+    stored.answers.sites.sites.iter().map(|(name, site)| {
+        let text = escape(&stored.record.hide_secrets(name));
+        let is_public =
+            !site.link.is_empty() && stored.record.hide_secrets(&site.link) == site.link;
+        let name = if is_public { anchor(&site.link, &text) } else { text };
+        let lost = if site.loss().is_some() { "lost, " } else { "" };
+        let reply = site.last.as_ref().map_or("not asked yet".to_owned(), |last| {
+            format!("{lost}{}, {}", last.words, ago(last.at, stored.answers.at))
+        });
+        format!("{name} <small>{}</small>", escape(&reply))
+    })
 }
 
 /// The summary of a change, in which its commit is a link.

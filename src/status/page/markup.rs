@@ -40,16 +40,19 @@ pub(super) fn in_the_past(message: &str) -> String {
 pub(super) fn commit(id: &str, page: Option<String>) -> String {
     let code = format!("<code>{}</code>", escape(short_id(id)));
     match page {
-        Some(page) => format!("<a href=\"{}\" rel=\"noreferrer\">{code}</a>", escape(&page)),
+        Some(page) => anchor(&page, &code),
         None => code,
     }
 }
 
 /// A link to release notes.
 pub(super) fn link(releases: Option<&str>) -> String {
-    releases
-        .map(|it| format!(" <a href=\"{}\" rel=\"noreferrer\">releases</a>", escape(it)))
-        .unwrap_or_default()
+    releases.map(|it| format!(" {}", anchor(it, "releases"))).unwrap_or_default()
+}
+
+/// A link to an `address`, around some `html`.
+pub(super) fn anchor(address: &str, html: &str) -> String {
+    format!("<a href=\"{}\" rel=\"noreferrer\">{html}</a>", escape(address))
 }
 
 /// A term with its descriptions, which are HTML already; nothing if there are none.
