@@ -45,7 +45,8 @@ until `renew follow NAME`. Data is not touched without `--with-data`. A service
 that has gone back already needs one of the two options.
 
 Nothing changes unless that release can be created. If it then fails, the
-version that ran before the command runs again.
+version that ran before the command runs again. If a change only waits for a
+site, this command ends the wait and returns to the release before that change.
 
 {options}
 

@@ -172,6 +172,8 @@ pub struct Clients<'a> {
     pub(crate) sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
     pub(crate) sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
+    /// The services that need a run of a newer commit at once, in a pass that is not the daemon's.
+    pub(crate) successors: RefCell<Vec<String>>,
     /// The tracker of the run whose turn it is.
     pub(crate) tracker: RefCell<Option<Tracker>>,
 }
@@ -213,6 +215,7 @@ impl<'a> Clients<'a> {
             fallback: Fallback::default(),
             just_pulled: RefCell::default(),
             own_stops: RefCell::default(),
+            successors: RefCell::default(),
             found_idle: RefCell::default(),
             copied_files: RefCell::default(),
             sees_processes: Cell::new(false),
@@ -240,6 +243,18 @@ impl<'a> Clients<'a> {
     pub(crate) fn ask_daemon_for_run(&self, service: &str) -> bool {
         let ask = self.process_cache().and_then(|cache| cache.run_requests.0.get());
         ask.inspect(|ask| ask(service)).is_some()
+    }
+
+    /// Asks for a run of a service in a pass of its own, which fetches anew.
+    pub(crate) fn ask_for_successor(&self, service: &str) {
+        if !self.ask_daemon_for_run(service) {
+            self.successors.borrow_mut().push(service.to_owned());
+        }
+    }
+
+    /// The location of docker.
+    pub(crate) fn place(&self) -> &DockerPlace {
+        &self.place
     }
 
     /// The engine.

@@ -331,7 +331,7 @@ static TABLE: &[ConfigField] = &[
     field("services[].verify.probation", FieldType::duration(0), Is("10m"),
         "restarts within this time still count against the change").commit_may(Set),
     field("services[].verify.ports", FieldType::Bool, Is("false"),
-        "a container must listen on the published or routed ports on which the last good release did").commit_may(Set),
+        "a container must listen on the published or routed ports on which the last good release did, and on one that takes their place in a label of Traefik").commit_may(Set),
     field("services[].verify.sites", FieldType::Bool, Described("off, but a proxy is held to the sites of the stacks that have it"),
         "a site that answered through this host's proxy before a change must answer after it").commit_may(Set),
     field("services[].on_failure", FieldType::Choice(choice::OnFailure::WORDS), Is("auto"),

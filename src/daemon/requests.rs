@@ -11,9 +11,12 @@ use super::orders::set_pause;
 use super::pool::Ended;
 use super::queries::Queries;
 use super::shutdown::Succession;
-use crate::control::{Caller, ControlCommand, ControlHandler, Refused, Reply, ServiceCommand};
+use crate::control::{
+    Caller, ControlCommand, ControlHandler, Refused, Reply, ServiceCommand, ServiceOrder,
+};
 use crate::events;
 use crate::problem::{Cause, Problem};
+use crate::reconcile;
 use crate::state::StateDir;
 
 /// The most events in one answer.
@@ -89,6 +92,12 @@ pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<Control
                 _ if view.live.stopping => Ok(()),
                 ServiceCommand::Pause(terms) => set_pause(&view.config, name, Some(terms), clock),
                 ServiceCommand::Resume => set_pause(&view.config, name, None, clock),
+                ServiceCommand::Order(ServiceOrder::Rollback(to)) => {
+                    if view.config.service_here(name).is_ok() {
+                        reconcile::announce_rollback(&view.config, name, *to, clock.now());
+                    }
+                    Ok(())
+                }
                 ServiceCommand::Sync | ServiceCommand::Order(_) => Ok(()),
             };
             stored.err().unwrap_or_else(|| forward(&inbox, command, caller))

@@ -41,7 +41,7 @@ named_enum! {
         /// A person rolled the service back, and it stays on that release.
         /// - exit code: 0
         Held = "held",
-        /// Another run works on this service.
+        /// Another run works on this service, or takes its change over.
         /// - exit code: 0
         Skipped = "skipped",
         /// A fault in renew ended the run; only the status of a daemon shows this.

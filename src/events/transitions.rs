@@ -17,7 +17,7 @@ use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
 use crate::events::EventLevel;
-use crate::problem::{Cause, Owner, Problem};
+use crate::problem::{Cause, Owner, Problem, SITE_LOST};
 use crate::secrets::hide;
 use crate::state::StoredKey::Known;
 use crate::state::events::event_summary::{Concern, OpenProblem};
@@ -151,6 +151,13 @@ impl<'a> News<'a> {
             self.set(Concern::Pending(run.service.to_owned()), deferral(run).as_ref());
         }
         if let Some(change) = run.change {
+            // A site that is known to be lost does not fail a later change, so that gets its notice.
+            let lost = run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason));
+            if let Some(lost) = lost.filter(|_| self.lines.is_empty()) {
+                let what = title::of_change(Outcome::Changed, change);
+                let message = format!("{what}; as before, {}", lost.message);
+                self.add(EventName::Changed, Some(run.service), &message);
+            }
             if self.lines.is_empty() {
                 self.add(
                     EventName::Attempted,

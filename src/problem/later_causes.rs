@@ -15,10 +15,12 @@ later_causes! {
     STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
     /// A container has written a database outside every mount, so its next update deletes that.
     DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
-    /// A [site](proxy.md) does not answer through this host's proxy, and no change has failed for that.
-    SITE_SILENT = "site_silent" in Running: "Check its route, restart a proxy that has kept an old address, or list another address under `sites` in `x-renew`.";
+    /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
+    SITE_SILENT = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
     /// A site answered before a change, and [has not answered since](rules/sites.md#a-lost-site).
     SITE_LOST = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers.";
+    /// `renew rollback` or a newer commit has [ended the wait for a site](rules/sites.md#a-fix-wins-at-once), so the run was skipped.
+    WAIT_ENDED = "wait_ended" in Running: "Nothing is needed. The rollback or the newer commit follows.";
     /// Two stacks define one router of Traefik differently, so Traefik drops both.
     ROUTER_TAKEN = "router_taken" in Running: "Give one of the routers another name.";
     /// A [helper container](container.md#let-renew-update-itself) works on renew's own stack, so the run was skipped.

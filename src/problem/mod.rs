@@ -13,7 +13,7 @@ use std::path::Path;
 pub use cause::{Blame, Cause, Owner, Retry};
 pub(crate) use later_causes::{
     DATA_IN_CONTAINER, HELPER_AT_WORK, HELPER_FAILED, ROUTER_TAKEN, SITE_LOST, SITE_SILENT,
-    STAYS_UNHEALTHY,
+    STAYS_UNHEALTHY, WAIT_ENDED,
 };
 
 use crate::secrets::hide;

@@ -5,6 +5,7 @@
 //! runs have to know of each other, such as their order and which service creates a network, and
 //! caches that spare each run from resolving the other services again. It runs nothing itself.
 
+pub(crate) mod fix_search;
 mod providers;
 pub mod run_queue;
 pub mod shared_projects;
@@ -65,6 +66,8 @@ pub struct Context<'a> {
     pub directories: OnceCell<Arc<BTreeSet<String>>>,
     /// The newest commit, in a pass that has noted it.
     pub(crate) head: Option<Arc<Head>>,
+    /// Looks for a newer commit while a run waits for a site, in a pass that follows the branch.
+    pub(crate) search_fix: Option<fix_search::Search>,
     /// The configuration of this pass.
     pub config: &'a Config,
     /// The working tree.
@@ -114,6 +117,7 @@ impl<'a> Context<'a> {
             loaded: RefCell::default(),
             directories: OnceCell::new(),
             head: None,
+            search_fix: None,
             config,
             worktree,
             replaced: RefCell::default(),

@@ -24,10 +24,15 @@ use crate::config::Config;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::pass::removed_services::carry_over;
+use crate::state::runs::running_change::RunningChange;
+use crate::state::runs::wanted_rollback;
+use crate::state::sites::KnownSites;
 use crate::state::{
     Attempt, CopyStage, DataCopy, Delays, Hold, OrderStage, Record, Release, RollbackOrder,
     ServiceLock, StateDir, releases,
 };
+use crate::sys::exec::Cancel;
+use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
 /// true if the record changed.
@@ -96,6 +101,44 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
     Ok((state, lock))
 }
 
+/// Like [`lock_service`], but a run that only waits for a site gives way.
+fn lock_for_rollback(
+    config: &Config,
+    service: &str,
+    to: Option<u64>,
+) -> Result<(StateDir, ServiceLock), Problem> {
+    let (state, clock) = (StateDir::at(&config.state_dir), SystemClock::default());
+    let locked = match announce_rollback(config, service, to, clock.now()) {
+        true => state
+            .lock_within(service, wanted_rollback::LIFETIME, (&clock, &Cancel::default()))
+            .map(|lock| (state.clone(), lock)),
+        false => lock_service(config, service),
+    };
+    wanted_rollback::clear(&state, service);
+    locked
+}
+
+/// Asks a run that waits for a site, or soon may, to give way to a rollback to the release `to`.
+/// Returns false if there is no such run, or no such release: the wait then ends in its own rollback.
+pub(crate) fn announce_rollback(
+    config: &Config,
+    service: &str,
+    to: Option<u64>,
+    now: DateTime<Utc>,
+) -> bool {
+    let state = StateDir::at(&config.state_dir);
+    let has_debts = || KnownSites::of(&state, service).is_ok_and(|it| it.debts().next().is_some());
+    let may_give_way = RunningChange::of(&state, service).is_some()
+        && state.record(service).is_ok_and(|record| {
+            (record.pending.sites.is_some() || has_debts())
+                && find_release(&state, service, &record, to).is_ok()
+        });
+    if may_give_way {
+        wanted_rollback::post(&state, service, now);
+    }
+    may_give_way
+}
+
 /// Turns quarantined versions into open attempts (changes that are begun but not verified), and
 /// resets the counts of interruptions.
 ///
@@ -143,7 +186,7 @@ pub fn rollback(
     to: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
-    let (state, lock) = lock_service(config, service)?;
+    let (state, lock) = lock_for_rollback(config, service, to)?;
     let record = state.record(service)?;
     // The same rollback, without data, has begun already. The record has its release by then.
     if begun_order(&record, to).is_some_and(|order| order.copies.is_empty()) {
@@ -178,7 +221,8 @@ fn refuse_beside_order(service: &str, record: &Record) -> Result<(), Problem> {
 
 /// Returns true if the service is on an earlier release already, by itself or by hand.
 fn has_gone_back(record: &Record) -> bool {
-    record.went_back && !has_unreleased_attempt(record) || record.hold.is_some()
+    record.went_back && !has_unreleased_attempt(record) && !has_unreleased_signal(record)
+        || record.hold.is_some()
 }
 
 /// Finds the release `to`, or else the one that a service goes back to by default.
@@ -195,8 +239,8 @@ fn find_release(
     // If the last change failed and was left running, the release to return to is the current one.
     // It was archived when that change began, unless the rest of the change became a new release.
     let is_archived = releases.iter().any(|release| release.id == record.release);
-    let to =
-        to.or_else(|| (is_archived && has_unreleased_attempt(record)).then_some(record.release));
+    let is_ahead = is_archived && has_unreleased_attempt(record) || has_unreleased_signal(record);
+    let to = to.or(is_ahead.then_some(record.release));
     if to == Some(record.release) && !record.projects.is_empty() {
         return Ok(Release::of(record));
     }
@@ -262,6 +306,11 @@ fn has_unreleased_attempt(record: &Record) -> bool {
         }
     }
     false
+}
+
+/// Returns true if a change without an attempt, such as a signal, has begun and has no verdict.
+fn has_unreleased_signal(record: &Record) -> bool {
+    record.attempts.is_empty() && record.pending.sites.is_some()
 }
 
 /// Refuses a rollback after another one: the operator hardly means to go back twice.

@@ -6,6 +6,8 @@
 //! Commands such as `renew accept` and `renew doctor` borrow its read-only context. The pass that
 //! changes things is in `syncing`.
 
+pub mod blocking;
+mod fix_search;
 mod head;
 mod left_running;
 pub mod removed_services;

@@ -16,7 +16,7 @@ use crate::decide::plan::{Action, DangerKind, Gist, ImagePair, ServiceKey};
 use crate::events::{Aside, EventName, Findings, Lasting};
 use crate::lease::SlotOutlook;
 use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem, Trouble};
+use crate::problem::{Cause, HELPER_AT_WORK, Problem, Trouble, WAIT_ENDED};
 use crate::secrets::hide;
 use crate::state::history::ContainerEvidence;
 use crate::state::record::consent::ConsentRequest;
@@ -266,6 +266,12 @@ impl ServiceReport {
             Trouble::Setup | Trouble::Engine | Trouble::Interrupted => Outcome::Failed,
         };
         ServiceReport { result: Some(result), error: Some(problem), ..ServiceReport::new(name) }
+    }
+
+    /// Returns true if the run has left its work to the helper, to a rollback or to a newer commit.
+    pub(crate) fn is_left_to_another(&self) -> bool {
+        let causes = [HELPER_AT_WORK.cause(), WAIT_ENDED.cause()];
+        self.error.as_ref().is_some_and(|error| causes.contains(&error.cause))
     }
 
     /// Returns true if the only error of the run is that other hosts have their turn.

@@ -44,7 +44,7 @@ use chrono::{DateTime, Utc};
 use crate::answers;
 use crate::clients::tracker::Tracker;
 use crate::config::Service;
-use crate::problem::{Cause, HELPER_AT_WORK, Problem, Trouble};
+use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
 use crate::reconcile::helper::{self, duty::Duty};
@@ -62,6 +62,7 @@ use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 use admit::{handover, proxy_turn};
 use change::todo::Todo;
 use change::{files, restarts};
+use finish::lost_sites::SiteReview;
 use finish::{outcome, summary};
 use images::{builds, old_images};
 use opening::Opening;
@@ -73,7 +74,7 @@ use snapshots::data_record;
 use targets::settings;
 use verify::Verifying;
 
-pub use preview::{preview, resolve_only};
+pub use preview::{is_fix, preview, resolve_only};
 
 /// Time that the compose process of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -172,10 +173,10 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify
-        Stage::Verify(verifying) => {
-            verifying.advance(scope, plan, record, applied)?;
-            Stage::record_or_roll_back(scope, plan, record, applied)?
-        }
+        Stage::Verify(verifying) => match verifying.advance(scope, plan, record, applied)? {
+            None => Stage::record_or_roll_back(scope, plan, record, applied)?,
+            Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, (applied, report))?,
+        },
         // 14. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
@@ -194,7 +195,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             restarts::follow_addresses(scope, plan, applied);
             proxy_turn::end(scope);
             match summary::finish(scope, plan, record, applied, end, report) {
-                Ok(()) => Stage::ReviewSites(Box::default()),
+                Ok(()) => Stage::ReviewSites(SiteReview::begin(scope, record, applied)),
                 failed => Stage::Done(failed),
             }
         }
@@ -300,9 +301,9 @@ impl Run {
             }
         };
         // The run is over, and the lock is released after this block. Store and publish the result,
-        // unless the run has none: it was postponed for another service, or left to the helper.
-        let is_left = report.error.as_ref().is_some_and(|it| it.cause == HELPER_AT_WORK.cause());
-        let has_result = !is_left && !cx.queue.is_postponed(name);
+        // unless the run has none: it was postponed for another service, or has left its work to
+        // another run.
+        let has_result = !report.is_left_to_another() && !cx.queue.is_postponed(name);
         if let Some(mut locked) = self.locked.take().filter(|_| has_result) {
             let is_news = compared::store(cx, &locked.lock, locked.compared.take(), &report);
             history::publish(cx, &locked.lock, &report, locked.began);

@@ -7,3 +7,4 @@ pub mod pass_problems;
 pub(crate) mod running_build;
 pub(crate) mod running_change;
 pub mod skipped;
+pub(crate) mod wanted_rollback;

@@ -106,7 +106,9 @@ impl Runs {
         // change.
         let was_changing = self.changing.remove(&name);
         stop.switch(was_changing, self.changing.len());
-        let may_run = run.is_some() || !cx.clients.cancel.is_set();
+        // A service that has given way to a newer commit must not take up the older one again.
+        let is_left = self.reports.get(&name).is_some_and(ServiceReport::is_left_to_another);
+        let may_run = run.is_some() || !cx.clients.cancel.is_set() && !is_left;
         let continuing = match cx.config.service(&name).filter(|_| may_run) {
             Some(service) => self.work(cx, service, run, began),
             None => cx.queue.end(&name),

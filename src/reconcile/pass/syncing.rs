@@ -30,8 +30,8 @@ use std::sync::atomic::Ordering;
 
 use super::runs::Runs;
 use super::{
-    PassRequest, Restart, Synced, git_deadline, head, removed_services, repository, stopped,
-    unrecorded,
+    PassRequest, Restart, Synced, fix_search, git_deadline, head, removed_services, repository,
+    stopped, unrecorded,
 };
 use crate::clients::Clients;
 use crate::clients::freshness::NoPrograms;
@@ -42,7 +42,7 @@ use crate::problem::{Cause, Owner, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
-use crate::reconcile::report::{Outcome, Report};
+use crate::reconcile::report::Report;
 use crate::reconcile::{helper, watch};
 use crate::stacks::resolve::reuse;
 use crate::stacks::source::fetch::Fetched;
@@ -51,50 +51,12 @@ use crate::stacks::source::path_owners::Ownership;
 use crate::stacks::source::pushed::PUSH_TRIGGER;
 use crate::stacks::source::target::TargetChoice;
 use crate::stacks::source::worktree::Worktree;
-use crate::stacks::source::{download, fetch, pushed, target};
+use crate::stacks::source::{fetch, pushed, target};
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::images::silent_registries;
 use crate::state::{Silences, StateDir, known_services};
 use crate::sys::disk::fs::Stamp;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
-
-/// Brings the services in step with the repository, on this thread. Sleeps only while all runs
-/// wait.
-///
-/// If a new commit takes long to download, the first pass goes on without it and only heals, for
-/// example by starting a stopped container. A second pass then deploys the commit.
-pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let mut synced = one_pass(clients, request);
-    while download::await_end(clients, &StateDir::at(&request.config.state_dir)) {
-        clients.awaits_download.set(false);
-        let earlier = std::mem::replace(&mut synced, one_pass(clients, request));
-        if let (Synced::Done(earlier), Synced::Done(report)) = (earlier, &mut synced) {
-            carry_over_healed(earlier, report);
-        }
-    }
-    synced
-}
-
-/// Carries the changes of an `earlier` pass, which healed during a download, into the `later`
-/// report. A service that was healed would otherwise be reported as merely `ok`.
-fn carry_over_healed(earlier: Report, later: &mut Report) {
-    for healed in earlier.services.into_iter().filter(|it| it.result == Some(Outcome::Changed)) {
-        let same = later.services.iter_mut().find(|it| it.name == healed.name);
-        if let Some(idle) = same.filter(|it| it.result == Some(Outcome::Ok)) {
-            *idle = healed;
-        }
-    }
-}
-
-fn one_pass(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let mut pass = Pass::default();
-    loop {
-        match pass.advance(clients, request) {
-            Ok(synced) => return synced,
-            Err(wakeup) => clients.clock.sleep(wakeup.at.saturating_sub(clients.clock.monotonic())),
-        }
-    }
-}
 
 /// A sync in progress.
 #[derive(Default)]
@@ -445,10 +407,14 @@ impl Pass {
     /// Gives the runs their turns, and ends the pass after the last of them.
     fn run(
         &mut self,
-        cx: Context<'_>,
+        mut cx: Context<'_>,
         request: &PassRequest<'_>,
         mut running: Box<Running>,
     ) -> Resumable<Synced> {
+        // Whoever pushes a commit waits for the verdict on that one.
+        if cx.clients.trigger != PUSH_TRIGGER {
+            cx.search_fix = Some(fix_search::search);
+        }
         // The list of all files can be large, and is rarely needed after the first turn. A pass that
         // gave way has held it so far, for the touched services to share.
         running.choice.listing = None;

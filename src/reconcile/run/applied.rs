@@ -106,6 +106,11 @@ pub struct SiteResult {
 }
 
 impl Applied {
+    /// Returns true if the run has taken an action, or judged a change.
+    pub fn has_worked(&self) -> bool {
+        !self.tried.is_empty() || !self.verdicts.is_empty()
+    }
+
     /// Returns the state of a run that has done nothing yet, from its first observation.
     pub fn new(observation: &Observation, record: &Record) -> Applied {
         // `outgoing` are old containers that still run beside their successors.

@@ -14,7 +14,7 @@ use super::pause;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
-use super::sites;
+use super::sites::{self, overtaking};
 use super::snapshots::forecast;
 use super::targets::{Target, settings};
 use crate::config::Service;
@@ -22,12 +22,12 @@ use crate::config::checks::risks::MOUNT_LESS;
 use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
+use crate::reconcile::context::fix_search::WantedFix;
 use crate::reconcile::handover::exchange::PredictedRun;
 use crate::reconcile::images::images_to_pull;
 use crate::reconcile::report::ServiceReport;
 use crate::secrets;
 use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::Stack;
 use crate::stacks::stack::secrets::of_service;
 use crate::state::{CopyStage, Record};
 use crate::wait::Halt;
@@ -50,12 +50,22 @@ pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {
 /// is to take over a port. If the dry run fails, the prediction has no actions.
 pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     match try_preview(RunScope::preview(cx, service)) {
-        Ok((report, made)) => PredictedRun { actions: report.actions, made },
+        Ok((report, plan)) => {
+            let made = plan.map(|it| it.target.effective_stacks().list.clone()).unwrap_or_default();
+            PredictedRun { actions: report.actions, made }
+        }
         Err(problem) => {
             log::debug!("{}: {problem}", service.name.as_str());
             PredictedRun::default()
         }
     }
+}
+
+/// Returns true if a dry run shows that its commit is the `wanted` fix.
+pub fn is_fix(scope: RunScope<'_>, wanted: &WantedFix) -> bool {
+    let _secrets = secrets::SecretScope::open();
+    secrets::know(of_service(scope.service));
+    matches!(try_preview(scope), Ok((report, Some(plan))) if overtaking::is_fix(wanted, &plan, &report))
 }
 
 /// Returns the target (the state to reach) and the record (the service's state file) as a run has
@@ -69,11 +79,11 @@ pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
     Ok((Target::resolve(scope, &mut record)?, record))
 }
 
-/// Returns the report of a dry run, and the stacks from which it would create containers.
-fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Problem> {
+/// Returns the report of a dry run, and its plan unless the service is paused.
+fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Option<Plan>), Problem> {
     let RunScope { cx, service, .. } = scope;
     if let Some(report) = pause::paused(cx, service)? {
-        return Ok((report, Vec::new()));
+        return Ok((report, None));
     }
     let mut record = scope.load_record()?;
     let recorded = settings::recorded(scope, &record);
@@ -136,7 +146,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Vec<Stack>), Probl
         summary::mark_unbuilt(&plan, &mut report);
         skipped_updates::mark(scope, &plan, &mut report);
     }
-    Ok((report, plan.target.effective_stacks().list.clone()))
+    Ok((report, Some(plan)))
 }
 
 /// Turns a halt into a problem. No step of a preview waits, so anything but a failure counts as an

@@ -15,12 +15,14 @@ use super::change::todo::Todo;
 use super::change::{Applying, early, evidence, ordered, restarts, restore};
 use super::comparison::Comparison;
 use super::finish::lost_sites::SiteReview;
+use super::finish::summary;
 use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
 use super::images::pull::Pulling;
 use super::plan::Plan;
 use super::rollback::{self, Reversal, forward};
 use super::scope::{LockedRecord, RunScope};
+use super::sites::overtaking::{self, Overtaker};
 use super::snapshots::data_record;
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
@@ -277,6 +279,19 @@ impl Stage {
         // Lift their quarantine, so that the inner run deploys the new versions.
         forward::release(scope, record, &returning);
         Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))
+    }
+
+    /// Ends a run whose wait for the sites is overtaken. Its change stays open, and has no result.
+    pub fn give_way(
+        overtaker: &Overtaker,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &mut LockedRecord<'_>,
+        (applied, report): (&Applied, &mut ServiceReport),
+    ) -> Result<Stage, Problem> {
+        overtaking::leave_open(plan, record, applied, overtaker)?;
+        summary::finish(scope, plan, record, applied, &mut Ok(Outcome::Unverified), report)?;
+        Ok(Stage::Done(Err(overtaking::hand_over(scope, overtaker))))
     }
 
     /// Puts the failed versions into quarantine in the record, and returns the stage whose inner

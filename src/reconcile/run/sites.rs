@@ -15,6 +15,7 @@
 
 pub mod debts;
 pub mod others;
+pub mod overtaking;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -88,8 +89,12 @@ pub fn ask_before(
         answered.extend(theirs.map(|it| AnsweredSite { is_passed_on: true, ..it }));
     }
     let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
-    record.pending.sites =
-        (!answered.is_empty()).then_some(SitesBefore { at, answered, addresses });
+    record.pending.sites = (!answered.is_empty()).then_some(SitesBefore {
+        at,
+        answered,
+        addresses,
+        ..SitesBefore::default()
+    });
     // If the disk is full, the attempt cannot be stored either, and that stops the change.
     if record.pending.sites.is_some()
         && let Err(problem) = record.store()

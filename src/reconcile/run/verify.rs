@@ -15,6 +15,7 @@ pub mod soak;
 use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
+use super::sites::overtaking::Overtaker;
 use crate::reconcile::verify::Verdict;
 use crate::state::Record;
 use crate::wait::Resumable;
@@ -47,14 +48,15 @@ impl Verifying {
     }
 
     /// Takes the three checks in turn, and updates the verdicts in `applied`. A check that has to
-    /// wait returns through `?`, and the next call continues it.
+    /// wait returns through `?`, and the next call continues it. Returns what has ended the wait for the
+    /// sites before its verdict, if anything has.
     pub fn advance(
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
         record: &Record,
         applied: &mut Applied,
-    ) -> Resumable<()> {
+    ) -> Resumable<Option<Overtaker>> {
         loop {
             *self = match self {
                 Verifying::Watch(soak, daemon, url @ None) => {
@@ -65,6 +67,9 @@ impl Verifying {
                     continue;
                 }
                 Verifying::Watch(soak, _, Some(url)) => {
+                    if let Some(overtaker) = url.overtaker(scope, plan, record, applied) {
+                        return Ok(Some(overtaker));
+                    }
                     let has_failed =
                         url.has_silent_site() && soak.fails_later(scope, plan, applied)?;
                     let sites = match has_failed {
@@ -77,7 +82,7 @@ impl Verifying {
                         WorkCheck::start(scope, plan, record, applied, failure.as_ref(), sites);
                     Verifying::Work(Box::new(work?))
                 }
-                Verifying::Work(work) => return work.advance(scope, plan, applied),
+                Verifying::Work(work) => return work.advance(scope, plan, applied).map(|()| None),
             }
         }
     }

@@ -18,6 +18,14 @@ pub(crate) struct SitesBefore {
     pub answered: Vec<AnsweredSite>,
     /// The addresses that the containers of the service had, which a proxy may keep.
     pub addresses: Vec<ContainerAddress>,
+    /// The commit for which the wait for them was last ended. If that commit has not been deployed
+    /// after all, it must not end the wait again, or the change would never get its verdict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overtaken_by: Option<String>,
+    /// The files that a compose service has read on a signal, in a change whose wait was ended. It
+    /// keeps what it has read, even when the old files are back.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub signalled: BTreeSet<(ServiceKey, String)>,
 }
 
 /// A site that has to answer again.

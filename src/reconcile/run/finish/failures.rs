@@ -158,7 +158,8 @@ fn of_problem(plan: &Plan, key: ServiceKey, problem: Problem) -> Finding {
 /// Makes a finding of a lost `site`, which the compose service `key` serves.
 pub fn of_site(plan: &Plan, key: ServiceKey, site: &str, problem: Problem, role: Role) -> Finding {
     let mut finding = of_problem(plan, key, problem);
-    finding.fault.target = sha256(&format!("{} {site}", finding.fault.target));
+    // It stays the same fault whichever version is deployed meanwhile.
+    finding.fault.target = sha256(site);
     Finding { role, ..finding }
 }
 

@@ -16,6 +16,7 @@ use std::sync::atomic::Ordering;
 use chrono::{DateTime, Utc};
 
 use super::failures;
+use crate::answers;
 use crate::clients::freshness::Freshness;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
@@ -28,6 +29,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::others::{self, OthersInGit};
+use crate::reconcile::run::sites::overtaking::{self, Overtaking};
 use crate::reconcile::run::sites::{self, ROUTE_DELAY, is_changing};
 use crate::reconcile::sites::named::{self, Source, StackSite};
 use crate::reconcile::sites::proxies::{Proxies, last_reply};
@@ -43,6 +45,7 @@ pub struct SiteReview {
     /// The sites that this run has asked. A lost one is not asked again.
     asked: BTreeSet<String>,
     in_git: OthersInGit,
+    overtaking: Overtaking,
 }
 
 /// What becomes of a debt whose site has not answered.
@@ -58,6 +61,17 @@ enum Course {
 }
 
 impl SiteReview {
+    /// Brings the `record` to the release that the run may have stored.
+    pub fn begin(scope: RunScope<'_>, record: &mut Record, applied: &Applied) -> Box<SiteReview> {
+        if !scope.is_inner()
+            && (applied.has_worked() || !record.is_release())
+            && let Ok(stored) = scope.cx.state.record(scope.name())
+        {
+            *record = stored;
+        }
+        Box::default()
+    }
+
     /// Asks the sites that owe an answer, and makes the lost ones the error of the `report`.
     ///
     /// # Errors
@@ -86,6 +100,10 @@ impl SiteReview {
         enter_losses(plan, known.as_ref().unwrap_or(&KnownSites::default()), report);
         if let Some(problem) = problem.or(known.err()) {
             fail(report, problem);
+        }
+        // A loss and its end change no comparison, but `wait` and the forge have to hear of them.
+        if !self.asked.is_empty() || report.lost_sites() == LostSites::Dropped {
+            answers::announce_change(scope.cx.config);
         }
         Ok(())
     }
@@ -134,6 +152,11 @@ impl SiteReview {
         // The change is over, so this wait neither outlasts a stop nor excuses other sites.
         cx.clients.stop.end_change();
         if cx.clients.cancel.is_set() {
+            return Ok(());
+        }
+        if let Some(overtaker) = self.overtaking.poll(scope, || Some(overtaking::any_commit(scope)))
+        {
+            report.notes.push(overtaking::hand_over(scope, &overtaker).into_parts().message);
             return Ok(());
         }
         cx.clients.end_change();

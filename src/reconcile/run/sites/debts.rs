@@ -33,10 +33,9 @@ pub fn note(
     record: &Record,
     applied: &Applied,
 ) -> Result<(), Problem> {
-    let has_worked = !applied.tried.is_empty() || !applied.verdicts.is_empty();
     // A signal or a removal has no attempt, so after a kill only these answers tell of it.
     let was_cut_off = applied.inherits_sites && record.attempts.is_empty();
-    if !has_worked && !was_cut_off {
+    if !applied.has_worked() && !was_cut_off {
         return Ok(());
     }
     let (name, since) = (scope.name(), applied.verified_at);

@@ -29,6 +29,7 @@ use crate::reconcile::run::behind::{behind, host_names};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::sites::overtaking::{self, Overtaker, Overtaking};
 use crate::reconcile::verify::neighbours::Neighbours;
 use crate::reconcile::verify::{Verdict, poll_again};
 use crate::stacks::stack::declared;
@@ -50,6 +51,7 @@ pub struct UrlCheck {
     /// How long the URL may stay silent: `verify.timeout`.
     patience: Duration,
     sites: SiteCheck,
+    overtaking: Overtaking,
 }
 
 impl UrlCheck {
@@ -90,7 +92,8 @@ impl UrlCheck {
         }
         let since = scope.cx.clients.clock.monotonic();
         let sites = SiteCheck::new(scope, plan, (record, applied), &changed);
-        UrlCheck { changed, stale, since, patience: scope.service.verify.timeout, sites }
+        let patience = scope.service.verify.timeout;
+        UrlCheck { changed, stale, since, patience, sites, overtaking: Overtaking::default() }
     }
 
     /// Waits for the URL and the sites to answer. The silence of one that did not answer before the
@@ -152,6 +155,22 @@ impl UrlCheck {
     /// Returns true if a site that has to answer was asked, and is still waited for.
     pub fn has_silent_site(&self) -> bool {
         self.sites.has_silent_site()
+    }
+
+    /// Returns what ends the wait for a silent site, if that has come.
+    pub fn overtaker(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &Record,
+        applied: &Applied,
+    ) -> Option<Overtaker> {
+        // A person who has ordered a release gets its verdict.
+        if !self.has_silent_site() || record.order.is_some() {
+            return None;
+        }
+        let fix = || overtaking::fix_of(scope, plan, (record, applied), &self.sites.suspects(plan));
+        self.overtaking.poll(scope, fix)
     }
 
     /// Asks the sites until none is left, or `patience` is over.

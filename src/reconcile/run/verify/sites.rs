@@ -236,6 +236,12 @@ impl SiteCheck {
         behind(plan, self.open.iter().flat_map(Watched::front))
     }
 
+    /// The compose services against which the owed sites would speak if they stayed silent.
+    pub fn suspects(&self, plan: &Plan) -> Keys {
+        let owed = self.open.iter().filter(|it| it.before().is_some());
+        owed.flat_map(|watched| suspects(plan, watched, &self.changed)).collect()
+    }
+
     /// Ends the wait after `patience`. Returns the compose services against which the silent sites
     /// speak, each with the message.
     pub fn conclude(
