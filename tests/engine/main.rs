@@ -221,6 +221,8 @@ mod sites {
     mod histories;
     #[allow(dead_code, reason = "as above")]
     pub mod host;
+    #[allow(dead_code, reason = "as above")]
+    pub mod rounds;
     mod traefik;
 }
 mod small_host {

@@ -249,8 +249,14 @@ mod self_update {
 }
 mod sites {
     mod by_file;
+    mod fixes;
     pub mod host;
+    mod lost;
+    #[allow(dead_code, reason = "as above")]
+    pub mod rounds;
     mod traefik_cases;
+    mod turns;
+    mod wrong_port;
 }
 mod start_first {
     pub mod behind_proxies;

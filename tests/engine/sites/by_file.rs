@@ -88,15 +88,18 @@ fn an_app_whose_new_address_nginx_has_not_looked_up_is_kept() {
     let message = host.undoes("shop", &plain_app(500), &listed("shop", "15s"));
     assert!(message.contains("(status 500)"), "{message}");
     host.sandbox.docker(["rm", "-f", &first]);
-    host.keeps("shop", &plain_app(201), &listed("shop", "4s"));
+    host.write("shop", &plain_app(201), &listed("shop", "4s"));
+    host.push();
+    assert_eq!(report(&host.sync(2), "shop", "failed")["error"]["reason"], "site_lost");
     let name = text(&host.sandbox.container("proxy"), "/Name")[1..].to_owned();
     host.has_told(&format!("may have kept the old one: run `docker restart {name}`"));
     host.sandbox.docker(["restart", &name]);
     host.serves("shop", 201);
+    host.sync(0);
 }
 
 #[test]
-fn a_reload_by_signal_is_undone_even_after_a_kill() {
+fn a_reload_by_signal_is_undone_after_a_kill_and_overtaken_by_a_fix() {
     let Some(host) = Host::open(&["proxy", "shop"]) else { return };
     let write_upstream = |port: u16, timeout: &str| {
         let servers = format!(
@@ -124,6 +127,25 @@ fn a_reload_by_signal_is_undone_even_after_a_kill() {
     await_status(502);
     sync.kill_alone();
     host.is_undone("proxy");
+    assert_eq!(host.status_of("http://shop.test/"), 200);
+
+    let break_route = |port| {
+        write_upstream(port, "4m");
+        host.push();
+        let sync = host.sandbox.start_renew(["sync", "--json", "proxy"]);
+        host.await_status("verifying the sites: http://shop.test");
+        sync
+    };
+    // The files of the release are back, and nginx has to read them again.
+    let sync = break_route(82);
+    write_upstream(8080, "4m");
+    host.push();
+    sync.finish().expect(0).logs(&["has ended the wait"]);
+    assert_eq!(host.status_of("http://shop.test/"), 200);
+
+    let sync = break_route(83);
+    host.sandbox.renew(["rollback", "proxy"]).expect(0);
+    report(&sync.finish(), "proxy", "skipped");
     assert_eq!(host.status_of("http://shop.test/"), 200);
 }
 

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::support::{LABEL, Output, Program, Sandbox, free_address, needs, run, text, wait_for};
+use crate::support::{
+    LABEL, Output, Program, Running, Sandbox, free_address, needs, run, text, wait_for,
+};
 
 const EDGE: &str = "SANDBOX-edge";
 
@@ -61,6 +63,15 @@ pub fn with(service: &Value, pointer: &str, value: impl Into<Value>) -> Value {
     let mut copy = service.clone();
     *pointer.split('/').skip(1).fold(&mut copy, |at, key| &mut at[key]) = value.into();
     copy
+}
+
+/// An app whose label sends Traefik to a closed port.
+pub fn wrong_port(name: &str) -> Value {
+    with(&app(name, 200), &format!("/labels/{}", port_label(name)), "81")
+}
+
+pub fn with_script(name: &str, script: &str) -> Value {
+    with(&app(name, 200), "/entrypoint", json!(["sh", "-c", script]))
 }
 
 /// The `x-renew` of a version that is not waited for long. Its rollback has the usual time.
@@ -223,6 +234,44 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
         let report = report(&output, name, "rolled_back");
         assert_eq!(report["error"]["reason"], "local_url", "{output}");
         text(&report, "/error/message").to_owned()
+    }
+
+    /// Pushes, starts the sync of one service, and returns once its container has been replaced.
+    pub fn begin_change(&self, name: &str) -> Running {
+        let old = self.id(name);
+        self.push();
+        let sync = self.sandbox.start_renew(["sync", "--json", name]);
+        wait_for("the new container", 300, || {
+            let all = self.sandbox.inspect(name);
+            all.iter().any(|it| it["Id"] != old && it["State"]["Running"] == true).then_some(())
+        });
+        sync
+    }
+
+    /// Waits until `status` has these words.
+    pub fn await_status(&self, words: &str) {
+        wait_for(words, 240, || {
+            let status = self.sandbox.renew(["status"]).stdout;
+            Vec::from_iter(status.split_whitespace()).join(" ").contains(words).then_some(())
+        });
+    }
+
+    /// Waits until `status` says that a run waits for the site of an app.
+    pub fn await_wait_for(&self, name: &str) {
+        self.await_status(&format!("verifying the sites: {name}.test"));
+    }
+
+    /// The events so far that have this name.
+    pub fn events(&self, name: &str) -> Vec<Value> {
+        let log =
+            std::fs::read_to_string(self.sandbox.state().join("events.jsonl")).expect("events");
+        let all = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        all.filter(|event| event["event"] == name).collect()
+    }
+
+    /// The number of failures and rollbacks that renew has told of.
+    pub fn n_alarms(&self) -> usize {
+        self.events("failed").len() + self.events("rolled_back").len()
     }
 
     /// The status that curl gets for a URL at this host; 0 if there is none.

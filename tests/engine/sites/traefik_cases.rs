@@ -2,29 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, impatient, port_label, report, router, with, with_wrong_labels};
+use super::host::{
+    Host, app, impatient, report, router, with, with_script, with_wrong_labels, wrong_port,
+};
 use crate::container::nas::Nas;
-use crate::support::{Running, wait_for};
-
-fn wrong_port(name: &str) -> Value {
-    with(&app(name, 200), &format!("/labels/{}", port_label(name)), "81")
-}
-
-fn with_script(name: &str, script: &str) -> Value {
-    with(&app(name, 200), "/entrypoint", json!(["sh", "-c", script]))
-}
-
-/// Starts the sync of one service, and returns once its container has been replaced.
-fn begin_change(host: &Host, name: &str) -> Running {
-    let old = host.id(name);
-    host.push();
-    let sync = host.sandbox.start_renew(["sync", "--json", name]);
-    wait_for("the new container", 300, || {
-        let all = host.sandbox.inspect(name);
-        all.iter().any(|it| it["Id"] != old && it["State"]["Running"] == true).then_some(())
-    });
-    sync
-}
 
 #[test]
 fn a_wrong_network_and_a_version_that_answers_only_500_are_undone() {
@@ -76,7 +57,7 @@ fn an_app_may_answer_503_for_40_seconds() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let slow = with_script("shop", "STATUS=503 busybox timeout 40 web; exec web");
     host.write("shop", &slow, &Value::Null);
-    let sync = begin_change(&host, "shop");
+    let sync = host.begin_change("shop");
     host.serves("shop", 503);
     report(&sync.finish().expect(0), "shop", "changed");
     assert_eq!(host.status_of("https://shop.test/"), 200);
@@ -166,7 +147,7 @@ fn a_proxy_is_kept_while_another_stack_crashes_by_itself() {
     host.keeps("blog", &with_script("blog", "[ ! -e /crash ] || exit 1; exec web"), &Value::Null);
     let settings = json!({ "verify": { "soak": "15s", "timeout": "20s" } });
     host.write("proxy", &host.traefik(&["--log.level=WARN"]), &settings);
-    let sync = begin_change(&host, "proxy");
+    let sync = host.begin_change("proxy");
     host.sandbox.trigger(&host.id("blog"), "echo >/crash; kill 1");
     report(&sync.finish().expect(0), "proxy", "changed");
     assert_ne!(host.status_of("https://blog.test/"), 200);
@@ -177,10 +158,10 @@ fn a_stopped_proxy_proves_nothing_against_an_app() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let settings = json!({ "verify": { "soak": "15s", "timeout": "4s" } });
     host.write("shop", &with(&app("shop", 200), "/environment/RELEASE", "2"), &settings);
-    let sync = begin_change(&host, "shop");
+    let sync = host.begin_change("shop");
     host.sandbox.docker(["stop", &host.id("proxy")]);
-    report(&sync.finish().expect(0), "shop", "changed");
-    host.has_told("its proxy has stopped or is changing");
+    assert_eq!(report(&sync.finish().expect(2), "shop", "failed")["error"]["reason"], "site_lost");
+    assert!(host.sandbox.has_env("shop", "RELEASE=2"), "the change stays");
     host.sandbox.renew(["doctor"]).shows(&["shop.test"]);
 }
 
@@ -222,7 +203,7 @@ fn the_answers_from_before_a_change_outlast_a_kill() {
     let lost_socket = host.traefik(&["--providers.docker.endpoint=unix:///wrong.sock"]);
     for (name, bad) in [("shop", wrong_port("shop")), ("proxy", lost_socket)] {
         host.write(name, &bad, &json!({ "verify": { "timeout": "15s" } }));
-        begin_change(&host, name).kill_alone();
+        host.begin_change(name).kill_alone();
         host.is_undone(name);
         assert_eq!(host.status_of("https://shop.test/"), 200);
     }
@@ -283,7 +264,7 @@ fn the_check_holds_in_the_container_of_renew() {
     nas.renew("reload").expect(0);
     nas.sync().expect(0);
     host.serves("blog", 200);
-    host.write("blog", &wrong_port("blog"), &with_wrong_labels());
+    host.write("blog", &app("blog", 500), &impatient());
     host.push();
     nas.sync().expect(2);
     nas.renew("why blog").shows(&["blog.test answered before the change"]);
