@@ -13,9 +13,8 @@ use crate::state::StoredKey::Known;
 use crate::state::repository::head::{Duty, Head, Unnamed};
 use crate::state::runs::compared::{Position, Prospect};
 use crate::state::runs::running_change::RunningChange;
+use crate::text::list::join_first;
 
-/// The most services that a message names.
-const NAMED_MAX: usize = 3;
 const IS_OLDER: &str = "that is older than this commit, and a revert ends it";
 
 /// The question that is asked about a commit.
@@ -224,14 +223,6 @@ fn written_files(service: &ServiceAnswers) -> Option<String> {
 
 fn list(clauses: &[String]) -> String {
     join_first(clauses, "; ")
-}
-
-fn join_first(items: &[String], separator: &str) -> String {
-    let named = &items[..items.len().min(NAMED_MAX)];
-    match items.len() - named.len() {
-        0 => named.join(separator),
-        more => format!("{}{separator}and {more} more", named.join(separator)),
-    }
 }
 
 /// One lack of each kind, the gravest first.

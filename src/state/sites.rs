@@ -15,11 +15,9 @@ use crate::problem::{Problem, SITE_LOST};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
 use crate::sys::disk::files::Files;
+use crate::text::list::join_first;
 
 pub(super) const FOLDER: &str = "sites";
-
-/// The most sites that one message names.
-const NAMED_MAX: usize = 3;
 
 /// The sites of a service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -155,9 +153,7 @@ impl KnownSites {
             parts.extend(site.describe_loss(name));
             changes.extend(&loss.changes);
         }
-        let more = parts.split_off(parts.len().min(NAMED_MAX)).len();
-        parts.extend((more > 0).then(|| format!("so did {more} more sites")));
-        let mut message = (!parts.is_empty()).then(|| parts.join("; "))?;
+        let mut message = (!parts.is_empty()).then(|| join_first(&parts, "; "))?;
         if !changes.is_empty() {
             let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
             message += &format!("; changed in that round: {all}");

@@ -3,6 +3,7 @@
 pub(crate) mod dockerignore;
 pub mod dotenv;
 pub(crate) mod glob;
+pub(crate) mod list;
 pub(crate) mod normalize;
 pub(crate) mod sanitize;
 pub(crate) mod size;

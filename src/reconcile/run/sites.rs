@@ -41,13 +41,11 @@ use crate::stacks::stack::{Stack, declared};
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
 use crate::sys::threads::overlap::side_by_side;
+use crate::text::list::join_first;
 use others::OthersInGit;
 
 /// The time for which Traefik may put off a change of its routes.
 pub const ROUTE_DELAY: Duration = Duration::from_secs(2);
-
-/// The most sites that one message names.
-pub const NAMED_MAX: usize = 3;
 
 /// A site with the name of its service.
 pub type ServiceSite = (String, StackSite);
@@ -236,10 +234,7 @@ pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) ->
 
 /// Joins the first few `sites` for the progress of a run, and hides secrets in them.
 pub fn listed(sites: impl Iterator<Item = String>) -> String {
-    let mut named = Vec::from_iter(sites);
-    let more = named.split_off(named.len().min(NAMED_MAX)).len();
-    named.extend((more > 0).then(|| format!("{more} more")));
-    hide(&named.join(", "))
+    hide(&join_first(&Vec::from_iter(sites), ", "))
 }
 
 /// Returns true if a run has begun to change the service of a `record`, and has not finished.

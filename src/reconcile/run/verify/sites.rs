@@ -19,7 +19,7 @@ use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::others::OthersInGit;
-use crate::reconcile::run::sites::{self, NAMED_MAX, ROUTE_DELAY};
+use crate::reconcile::run::sites::{self, ROUTE_DELAY};
 use crate::reconcile::sites::named::{Source, StackSite};
 use crate::reconcile::sites::proxies::{Proxies, last_reply};
 use crate::stacks::stack::declared;
@@ -27,6 +27,7 @@ use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, SitesBefore};
 use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
+use crate::text::list::join_first;
 use excuses::Excuses;
 
 /// The time for which a container has run when it gets its first verdict.
@@ -286,7 +287,7 @@ impl SiteCheck {
         let blamed: BTreeSet<&ServiceKey> = silent.iter().flat_map(|(keys, _)| keys).collect();
         let against = |key: &ServiceKey| {
             let own = silent.iter().filter(|(keys, _)| keys.contains(key));
-            (key.clone(), describe(scope, &Vec::from_iter(own.map(|(_, it)| it.as_str()))))
+            (key.clone(), describe(scope, &Vec::from_iter(own.map(|(_, it)| it.clone()))))
         };
         Ok(blamed.into_iter().map(against).collect())
     }
@@ -316,15 +317,11 @@ fn suspects(plan: &Plan, watched: &Watched, changed: &Keys) -> Keys {
 }
 
 /// Joins the messages about some sites, and adds the way to switch the check off.
-fn describe(scope: RunScope<'_>, messages: &[&str]) -> String {
-    let mut parts = Vec::from_iter(messages.iter().take(NAMED_MAX).map(|it| (*it).to_owned()));
-    if let more @ 1.. = messages.len().saturating_sub(NAMED_MAX) {
-        parts.push(format!("so do {more} more sites"));
-    }
-    parts.push(if scope.service.host_settings.lets_stack_set("verify.sites") {
-        "if that is intended, commit `x-renew: {verify: {sites: false}}` to this stack".to_owned()
+fn describe(scope: RunScope<'_>, messages: &[String]) -> String {
+    let way_out = if scope.service.host_settings.lets_stack_set("verify.sites") {
+        "if that is intended, commit `x-renew: {verify: {sites: false}}` to this stack"
     } else {
-        "if that is intended, set verify.sites to false for this service in renew.json".to_owned()
-    });
-    parts.join("; ")
+        "if that is intended, set verify.sites to false for this service in renew.json"
+    };
+    format!("{}; {way_out}", join_first(messages, "; "))
 }
