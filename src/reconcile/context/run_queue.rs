@@ -307,6 +307,24 @@ mod tests {
     }
 
     #[test]
+    fn a_last_run_comes_once_and_after_the_parked_ones() {
+        let queue = queue(2);
+        assert_eq!(queue.pop().as_deref(), Some("0"));
+        assert!(queue.has_earlier_runs("0"));
+        // The run of 1 has yet to begin, and 7 is no part of the pass.
+        ["0", "1", "7"].into_iter().for_each(|name| queue.run_last(name));
+        queue.end("0");
+        assert_eq!(queue.pop().as_deref(), Some("1"));
+        queue.park("1");
+        assert_eq!(queue.pop(), None);
+        queue.end("1");
+        assert_eq!(queue.pop().as_deref(), Some("0"));
+        queue.run_last("0");
+        queue.end("0");
+        assert_eq!(queue.pop(), None);
+    }
+
+    #[test]
     fn a_service_runs_after_the_one_it_needs() {
         // The index that each service needs, and the order of the runs. `!` marks a run without
         // its dependency. Services after the bar run only as partners.

@@ -64,8 +64,12 @@ mod tests {
 
     #[test]
     fn the_first_format_opens_whole() {
-        let golden = include_str!("../../../tests/golden/pending-v1-sites.json");
-        let pending: Pending = serde_json::from_str(golden).unwrap();
-        assert_eq!(json!(pending), serde_json::from_str::<Value>(golden).unwrap());
+        for golden in [
+            include_str!("../../../tests/golden/pending-v1-sites.json"),
+            include_str!("../../../tests/golden/pending-v1-overtaken.json"),
+        ] {
+            let pending: Pending = serde_json::from_str(golden).unwrap();
+            assert_eq!(json!(pending), serde_json::from_str::<Value>(golden).unwrap());
+        }
     }
 }

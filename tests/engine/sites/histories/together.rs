@@ -243,5 +243,5 @@ fn live(seed: u64) {
 
 #[test]
 fn no_site_is_dead_under_green() {
-    seeds(&[1]).into_iter().for_each(live);
+    seeds(&[5]).into_iter().for_each(live);
 }
