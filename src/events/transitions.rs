@@ -151,21 +151,7 @@ impl<'a> News<'a> {
             self.set(Concern::Pending(run.service.to_owned()), deferral(run).as_ref());
         }
         if let Some(change) = run.change {
-            // A site that is known to be lost does not fail a later change, so that gets its notice.
-            let lost = run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason));
-            if let Some(lost) = lost.filter(|_| self.lines.is_empty()) {
-                let what = title::of_change(Outcome::Changed, change);
-                let message = format!("{what}; as before, {}", lost.message);
-                self.add(EventName::Changed, Some(run.service), &message);
-            }
-            if self.lines.is_empty() {
-                self.add(
-                    EventName::Attempted,
-                    Some(run.service),
-                    &title::of_change(run.result, change),
-                );
-            }
-            self.lines[0].change = Some(change.clone());
+            self.attach(run, change);
         }
         if let Some((line, output)) =
             self.lines.first_mut().zip(run.details.and_then(|it| it.output.as_ref()))
@@ -196,6 +182,22 @@ impl<'a> News<'a> {
             let stale = stale_tags(unchecked, self.at.now);
             self.set(Concern::Tags(run.service.to_owned()), stale.as_ref());
         }
+    }
+
+    /// Gives the `change` of a run to its first line, and makes one if there is none.
+    fn attach(&mut self, run: &RunEvent<'_>, change: &HistoryEntry) {
+        if self.lines.is_empty() {
+            // A site that is known to be lost has not failed this change, so that gets its notice.
+            let (name, message) = match run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason)) {
+                Some(lost) => {
+                    let what = title::of_change(Outcome::Changed, change);
+                    (EventName::Changed, format!("{what}; as before, {}", lost.message))
+                }
+                None => (EventName::Attempted, title::of_change(run.result, change)),
+            };
+            self.add(name, Some(run.service), &message);
+        }
+        self.lines[0].change = Some(change.clone());
     }
 
     fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {

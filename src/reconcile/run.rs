@@ -64,6 +64,7 @@ use change::todo::Todo;
 use change::{files, restarts};
 use finish::lost_sites::SiteReview;
 use finish::{outcome, summary};
+use images::meanwhile::Meanwhile;
 use images::{builds, old_images};
 use opening::Opening;
 use preview::predict_run;
@@ -90,23 +91,12 @@ type State = Option<Progress>;
 /// output for the user. `predict_run` lets a step ask for a dry run of another service.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, applied, report }) = run else {
-        // This is the first call. Before anything is planned, finish a restore of data that a
-        // killed run has begun.
-        data_record::resume(scope, record)?;
         // 1. Review probation
         // 2. Resolve
         // 3. Observe
         // 4. Plan
         // 5. Ask the gate
-        let Opening { mut plan, applied, report } = opening::open(scope, record, predict_run)?;
-        // The compose files may have added settings (`x-renew`), which apply from here on.
-        let service = Arc::clone(&plan.target.service);
-        let scope = scope.with(&service);
-        // Decide whether the snapshot of a killed run may still be restored automatically.
-        data_record::review(scope, &plan, record)?;
-        // Protect the images of the deployed version from pruning, since a rollback needs them.
-        old_images::secure(scope, &mut plan, record);
-        *run = Some(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report });
+        *run = Some(begin(scope, record)?);
         return Ok(());
     };
     *stage = match stage {
@@ -119,12 +109,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 6. Build
         Stage::Build(building, meanwhile, inner) => {
-            // A build is slow. If a container goes down meanwhile, an `inner` run heals it. An
-            // inner run that has begun is continued until it ends.
-            if inner.is_some() || building.is_waiting && meanwhile.needs_healing(scope, record) {
-                let healed = advance(scope.beside_build(), record, inner);
-                meanwhile.conclude(scope, healed, record)?;
-            }
+            heal_meanwhile(scope, record, (meanwhile, inner), building.is_waiting)?;
             building.advance(scope, plan, record, (applied, report))?;
             // Postpone this run if another service has to go first, for example because it creates
             // a network that this one needs.
@@ -140,10 +125,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // A proxy and its apps change one after the other, so that a silent site has one suspect.
         Stage::AwaitTurn(wait, meanwhile, inner) => {
-            if inner.is_some() || wait.has_waited() && meanwhile.needs_healing(scope, record) {
-                let healed = advance(scope.beside_build(), record, inner);
-                meanwhile.conclude(scope, healed, record)?;
-            }
+            heal_meanwhile(scope, record, (meanwhile, inner), wait.has_waited())?;
             wait.advance(scope, plan, record, applied)?;
             Stage::pull(scope, plan, record)?
         }
@@ -205,6 +187,36 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         Stage::Done(_) => return Ok(()),
     };
+    Ok(())
+}
+
+/// Makes the first plan of a run.
+fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progress> {
+    // Before anything is planned, finish a restore of data that a killed run has begun.
+    data_record::resume(scope, record)?;
+    let Opening { mut plan, applied, report } = opening::open(scope, record, predict_run)?;
+    // The compose files may have added settings (`x-renew`), which apply from here on.
+    let service = Arc::clone(&plan.target.service);
+    let scope = scope.with(&service);
+    // Decide whether the snapshot of a killed run may still be restored automatically.
+    data_record::review(scope, &plan, record)?;
+    // Protect the images of the deployed version from pruning, since a rollback needs them.
+    old_images::secure(scope, &mut plan, record);
+    Ok(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report })
+}
+
+/// Heals a container that goes down while the run `is_waiting` for something slow. The `inner` run
+/// that does so is continued until it ends.
+fn heal_meanwhile(
+    scope: RunScope<'_>,
+    record: &mut LockedRecord<'_>,
+    (meanwhile, inner): (&mut Meanwhile, &mut State),
+    is_waiting: bool,
+) -> Resumable<()> {
+    if inner.is_some() || is_waiting && meanwhile.needs_healing(scope, record) {
+        let healed = advance(scope.beside_build(), record, inner);
+        meanwhile.conclude(scope, healed, record)?;
+    }
     Ok(())
 }
 

@@ -49,8 +49,7 @@ fn is_lasting(cause: &Cause) -> bool {
 /// its service. A preview has no result, and publishes nothing.
 pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, began: DateTime<Utc>) {
     let Some(result) = report.result else { return };
-    let interrupted =
-        report.error.as_ref().map(|error| error.trouble) == Some(Trouble::Interrupted);
+    let interrupted = report.error.as_ref().is_some_and(|it| it.trouble == Trouble::Interrupted);
     if interrupted && report.tried.is_empty() {
         // An interruption says nothing about the service.
         return;

@@ -241,7 +241,7 @@ impl SiteReview {
         let Some(other) = scope.cx.config.service(party) else { return false };
         matches!(pause::active(state, party, scope.now()), Ok(None))
             && (state.record(party).is_ok_and(|record| is_changing(&record))
-                || !self.in_git.to_change(scope, other).is_empty())
+                || !self.in_git.coming_changes(scope, other).is_empty())
     }
 }
 

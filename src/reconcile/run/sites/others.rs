@@ -27,7 +27,7 @@ pub struct OthersInGit(BTreeMap<String, Option<(Stacks, Desired)>>);
 impl OthersInGit {
     /// The compose services that the target commit changes in an `other` service, beyond their images,
     /// unless a run has dealt with that. What such a run has failed with or left undone is not coming.
-    pub fn to_change(&mut self, scope: RunScope<'_>, other: &Service) -> Keys {
+    pub fn coming_changes(&mut self, scope: RunScope<'_>, other: &Service) -> Keys {
         let (cx, name) = (scope.cx, other.name.as_str());
         let is_dealt_with = Compared::of(&cx.state, name).is_some_and(|compared| match &cx.head {
             Some(head) => head.upholds(name, &compared),

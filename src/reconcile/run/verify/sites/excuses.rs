@@ -68,7 +68,7 @@ impl Excuses<'_> {
             return Ok(false);
         };
         let record = self.scope.cx.state.record(&answered.service);
-        let to_change = self.in_git.to_change(self.scope, other);
+        let to_change = self.in_git.coming_changes(self.scope, other);
         Ok(record.is_ok_and(|it| it.at > Some(self.before.at))
             || to_change.iter().any(|key| key.project == named.project)
             || self.in_git.names(self.scope, other, &named.site) == Some(false))
@@ -104,7 +104,7 @@ impl Excuses<'_> {
         let (name, state) = (other.name.as_str(), &self.scope.cx.state);
         let parts = self.in_git.parts_of(self.scope, other, proxy, &self.proxies.containers);
         // Collect the compose services whose change is to come, is under way, or is over.
-        let mut changing = self.in_git.to_change(self.scope, other);
+        let mut changing = self.in_git.coming_changes(self.scope, other);
         let begun = RunningChange::of(state, name).filter(RunningChange::has_begun);
         changing.extend(begun.into_iter().flat_map(|change| change.changing));
         changing.extend(record.data.stopped.iter().cloned());
