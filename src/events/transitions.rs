@@ -2,6 +2,7 @@
 //! no clock.
 
 mod asides;
+mod deferral;
 pub(super) mod watched;
 
 use std::collections::BTreeSet;
@@ -15,7 +16,6 @@ use super::title::{self, Deed, Ending};
 use crate::config::Config;
 use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::Outcome;
-use crate::decide::plan::Reason;
 use crate::events::EventLevel;
 use crate::problem::{Cause, Owner, Problem, SITE_LOST};
 use crate::secrets::hide;
@@ -23,6 +23,7 @@ use crate::state::StoredKey::Known;
 use crate::state::events::event_summary::{Concern, OpenProblem};
 use crate::state::events::reported::ReportedProblem;
 use crate::state::history::{HistoryEntry, UncheckedImage};
+use deferral::deferral;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
 /// outages are shorter.
@@ -482,20 +483,4 @@ fn stale_tags(unchecked: &[UncheckedImage], now: DateTime<Utc>) -> Option<Lastin
 fn blocks_repository(open: &OpenProblem) -> bool {
     let Concern::Pass(reason) = &open.concern else { return false };
     matches!(Cause::from_key(reason).owner(), Owner::Repository | Owner::Commit)
-}
-
-/// The changes that a run left pending on purpose. A hold is left out: its operator knows of it.
-fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
-    if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
-        return None;
-    }
-    let pending = run.details.map_or(&[][..], |details| &details.status.waits);
-    let waits = pending.iter().map(|wait| match wait.reason {
-        // The detail names the holder, which changes with each host of a rollout.
-        Known(Reason::Refused) => format!("{}: other hosts have their turn", wait.compose_service),
-        _ => format!("{}: {}", wait.compose_service, wait.detail),
-    });
-    let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
-    let advice = format!("see `renew plan {}`", run.service);
-    Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
 }
