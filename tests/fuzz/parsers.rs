@@ -148,6 +148,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "state/containers/departed.rs",
             "state/runs/running_build.rs",
             "state/runs/running_change.rs",
+            "state/runs/wanted_rollback.rs",
             "state/self_update/slot_dir.rs",
             "sys/process/child_record.rs",
             "update/trial.rs",

@@ -62,6 +62,7 @@ impl Rounds {
             config["services"] = json!([{ "discover": "*", "on_removed": "down" }]);
             config["defaults"]["verify"]["timeout"] = json!(format!("{}s", PATIENCE.as_secs()));
             config["defaults"]["schedule"] = json!("@every 3s");
+            config["defaults"]["image_check_every"] = json!("0s");
         });
         if network == Network::ByProxy {
             host.sandbox.docker(["network", "rm", &host.sandbox.fill("SANDBOX-edge")]);
