@@ -127,8 +127,11 @@ impl ServiceAnswers {
         for (name, site, debt) in sites.debts() {
             for key in &site.servers {
                 let Some(Some(position)) = self.positions.get_mut(key) else { continue };
+                // A site that was seen silent before its stack stopped is not known to be well.
+                let is_awaited = debt.stage == DebtStage::Open
+                    || debt.stage == DebtStage::Dormant && site.was_silent();
                 match (&debt.stage, &*position) {
-                    (DebtStage::Open, Position::Matches | Position::LacksUpdate(_)) => {
+                    (_, Position::Matches | Position::LacksUpdate(_)) if is_awaited => {
                         *position = Position::waits(WaitsFor::Verification);
                     }
                     (_, Position::Failed(..)) | (DebtStage::Open | DebtStage::Dormant, _) => {}

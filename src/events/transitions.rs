@@ -120,7 +120,7 @@ impl<'a> News<'a> {
         let failed = matches!(run.result, Outcome::Failed | Outcome::RolledBack);
         let deed = run.details.and_then(|it| it.deed.as_ref()).filter(|_| !failed);
         if let Some(change) = run.change.filter(|_| !failed) {
-            self.changed(run, change, deed);
+            self.changed(run, run.result, change, deed);
         }
         // A container that is still starting does not prove a recovery.
         let undecided =
@@ -187,29 +187,38 @@ impl<'a> News<'a> {
 
     /// Gives the `change` of a run to its first line, and makes one if there is none.
     fn attach(&mut self, run: &RunEvent<'_>, change: &HistoryEntry) {
-        if self.lines.is_empty() {
+        let lost = run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason));
+        match lost {
+            _ if !self.lines.is_empty() => {}
             // A site that is known to be lost has not failed this change, so that gets its notice.
-            let (name, message) = match run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason)) {
-                Some(lost) => {
-                    let what = title::of_change(Outcome::Changed, change);
-                    (EventName::Changed, format!("{what}; as before, {}", lost.message))
-                }
-                None => (EventName::Attempted, title::of_change(run.result, change)),
-            };
-            self.add(name, Some(run.service), &message);
+            Some(lost) => {
+                let deed = run.details.and_then(|it| it.deed.as_ref());
+                self.changed(run, Outcome::Changed, change, deed);
+                self.lines[0].msg += &format!("; as before, {}", lost.message);
+            }
+            None => {
+                let message = title::of_change(run.result, change);
+                self.add(EventName::Attempted, Some(run.service), &message);
+            }
         }
         self.lines[0].change = Some(change.clone());
     }
 
-    fn changed(&mut self, run: &RunEvent<'_>, change: &HistoryEntry, deed: Option<&Deed>) {
+    fn changed(
+        &mut self,
+        run: &RunEvent<'_>,
+        result: Outcome,
+        change: &HistoryEntry,
+        deed: Option<&Deed>,
+    ) {
         let message = deed.and_then(Deed::message);
-        let mut message = message.unwrap_or_else(|| title::of_change(run.result, change));
+        let mut message = message.unwrap_or_else(|| title::of_change(result, change));
         for gap in run.details.iter().flat_map(|details| &details.unverified) {
             message = format!("{message}; {gap}");
         }
         let line = self.add(EventName::Changed, Some(run.service), &message);
         // Nothing is known to work before the verdict.
-        let caveat = if run.result == Outcome::Unverified { ", not verified yet" } else { "" };
+        let caveat = if result == Outcome::Unverified { ", not verified yet" } else { "" };
         line.title = deed.map(|it| hide(&it.title(run.service)) + caveat);
         line.resolution = deed.and_then(|it| it.advice(run.service)).unwrap_or_default();
     }
@@ -236,6 +245,7 @@ impl<'a> News<'a> {
         match deed {
             Some(Deed::TakenDown) => Ending::Removed,
             _ if run.details.is_some_and(|it| it.has_dropped_site) => Ending::SiteDropped,
+            _ if open.is_some_and(|it| SITE_LOST.is(&it.problem.reason)) => Ending::Recovered,
             _ if was_refused => Ending::NoLongerRefused,
             _ if !works => Ending::Superseded,
             _ if has_lost_subject => Ending::SubjectGone,

@@ -158,7 +158,8 @@ impl KnownSites {
             let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
             message += &format!("; changed in that round: {all}");
         }
-        let mut advice = Vec::from_iter(changes.into_values().map(String::as_str));
+        let ways = BTreeSet::from_iter(changes.into_values().map(String::as_str));
+        let mut advice = Vec::from_iter(ways);
         advice.push("or push a fix; each run asks again");
         let advice = advice.join("; ");
         Some(Problem::engine(SITE_LOST.cause(), message, advice.trim_start_matches("or ")))
@@ -182,6 +183,11 @@ impl KnownSite {
         Some(format!(
             "{name} answered before a change (status {status}), and is down since ({reply}){hint}"
         ))
+    }
+
+    /// Returns true if its last request has got no answer.
+    pub fn was_silent(&self) -> bool {
+        self.last.as_ref().is_some_and(|last| last.answered_on.is_none())
     }
 
     /// Returns true if a change that may have mended it has ended since it was last asked.

@@ -16,6 +16,7 @@
 pub mod debts;
 pub mod others;
 pub mod overtaking;
+pub mod round;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -132,11 +133,8 @@ fn passed_on(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<ServiceSi
     let (target, mut in_git) = (of_target(scope, plan, record), OthersInGit::default());
     let mut dropped = named::of_release(record);
     dropped.retain(|old| target.iter().all(|new| new.site != old.site));
-    let with_heir = |named: StackSite| {
-        let heir =
-            others::all(scope).find(|it| in_git.names(scope, it, &named.site) == Some(true))?;
-        Some((heir.name.to_string(), named))
-    };
+    let with_heir =
+        |named: StackSite| Some((in_git.heir_of(scope, &named.site)?.to_owned(), named));
     dropped.into_iter().filter_map(with_heir).collect()
 }
 

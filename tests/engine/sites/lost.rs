@@ -34,7 +34,12 @@ fn a_lost_site_shows_everywhere_and_is_asked_once_in_each_run() {
     assert_eq!(error["reason"], "site_lost");
     let notices = host.events("failed");
     let [notice] = &notices[..] else { panic!("{notices:#?}") };
-    for part in ["shop.test", "`renew rollback shop --to 1`", "`renew rollback proxy --to 1`"] {
+    for part in [
+        "shop.test",
+        "`renew rollback shop --to 1`",
+        "`renew rollback proxy --to 1`",
+        "proxy (other settings for proxy)",
+    ] {
         assert!(notice.to_string().contains(part), "{notice:#}");
     }
     host.sandbox.renew(["wait", "shop"]).expect(2).shows(&["shop.test"]);
@@ -73,7 +78,8 @@ fn a_lost_site_shows_everywhere_and_is_asked_once_in_each_run() {
     host.sandbox.renew(["rollback", "shop", "--to", "1"]);
     host.serves("shop", 200);
     host.sync(0);
-    assert_eq!(host.events("recovered").len(), 1, "{:#?}", host.messages());
+    let [recovery] = &host.events("recovered")[..] else { panic!("{:#?}", host.messages()) };
+    assert!(text(recovery, "/msg").starts_with("recovered"), "{recovery}");
 }
 
 #[test]
@@ -136,6 +142,34 @@ fn a_stopped_sidecar_hides_no_wrong_port_of_a_listed_site() {
 }
 
 #[test]
+fn a_site_that_was_silent_when_its_app_was_stopped_is_not_green() {
+    let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    host.write("shop", &app("shop", 500), &json!({ "verify": { "timeout": "20s" } }));
+    let sync = host.begin_change("shop");
+    host.await_wait_for("shop");
+    host.sandbox.docker(["stop", &host.id("shop")]);
+    sync.finish();
+    host.sandbox.docker(["start", &host.id("shop")]);
+    assert_ne!(host.sandbox.renew(["wait", "shop", "--timeout", "1s"]).code, 0);
+    host.sync(2);
+}
+
+#[test]
+fn a_site_that_needed_the_proxy_which_went_back_names_that() {
+    let apps = ["blog", "shop"];
+    let Some(mut rounds) = Rounds::open(&apps, Runner::Sync, Network::ByHand) else { return };
+    for name in ["proxy", "shop"] {
+        let stack = rounds.stack(name);
+        (stack.entrypoint, stack.settings) = ("secure".to_owned(), super::rounds::doomed());
+    }
+    rounds.stack("shop").settings["verify"]["soak"] = json!("15s");
+    rounds.deploy();
+    assert_eq!(rounds.dead(), ["shop"]);
+    is_lost(&rounds.host, "shop");
+    rounds.host.has_told("proxy (rolled back)");
+}
+
+#[test]
 fn a_worker_that_restarts_hides_no_bad_proxy() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let stack = json!({ "shop": app("shop", 200), "worker": plain_app(200) });
@@ -174,6 +208,11 @@ fn a_renamed_stack_inherits_the_debt_of_its_site() {
     rounds.deploy();
     assert_eq!(rounds.dead(), ["shop"]);
     is_lost(&rounds.host, "store");
+
+    std::fs::remove_dir_all(rounds.host.sandbox.root().join("author/store")).expect("the folder");
+    rounds.stack("shop").folder = "mall".to_owned();
+    rounds.deploy();
+    is_lost(&rounds.host, "mall");
 }
 
 #[test]

@@ -163,7 +163,14 @@ impl Rounds {
     pub fn finish(&self, sync: Option<Running>) {
         match sync {
             Some(sync) => drop(sync.finish()),
-            None => self.host.sandbox.wait_for_runs(3),
+            None => {
+                self.host.sandbox.wait_for_runs(3);
+                // A site that still has time to answer is neither green nor red.
+                for name in self.apps() {
+                    let waited = self.host.sandbox.renew(["wait", name, "--timeout", "4m"]);
+                    assert!([0, 2].contains(&waited.code), "{waited}");
+                }
+            }
         }
     }
 

@@ -32,11 +32,10 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::sites::{
     self, changed_by, changed_proxies, is_changing, may_be_proxy, of_others_where, others,
 };
-use crate::reconcile::run::targets::difference;
+use crate::reconcile::run::targets::{Target, difference};
 use crate::reconcile::sites::named;
 use crate::reconcile::sites::proxies::Proxies;
 use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
-use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::runs::running_change::{ProxyTurn, RunningChange};
 use crate::wait::Resumable;
@@ -218,11 +217,10 @@ fn turn_of(
 
 /// Returns true if git declares a compose service as its release has it, apart from a pulled image.
 fn gets_only_image(scope: RunScope<'_>, plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
-    let stacks = &plan.target.stacks;
-    let is_built = declared(&stacks.list, key).is_some_and(|(_, it)| it.get("build").is_some());
-    let versions = record.service(key).zip(plan.target.desired.service(key));
-    !is_built
-        && versions.is_some_and(|(past, new)| {
-            difference::of(scope, stacks, key, past, new) == Difference::Nothing
-        })
+    let Target { stacks, desired, .. } = &plan.target;
+    record.service(key).zip(desired.service(key)).is_some_and(|(past, new)| {
+        let image = plan.observation.observed.images.get(&new.image);
+        image.is_none_or(|image| image.build.is_none())
+            && difference::of(scope, stacks, key, past, new) == Difference::Nothing
+    })
 }

@@ -13,8 +13,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
-use chrono::{DateTime, Utc};
-
 use super::failures;
 use crate::answers;
 use crate::clients::freshness::Freshness;
@@ -28,9 +26,9 @@ use crate::reconcile::report::{LostSites, Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::sites::others::{self, OthersInGit};
+use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::run::sites::overtaking::{self, Overtaking};
-use crate::reconcile::run::sites::{self, ROUTE_DELAY, is_changing};
+use crate::reconcile::run::sites::{self, ROUTE_DELAY, debts, is_changing, round};
 use crate::reconcile::sites::named::{self, Source, StackSite};
 use crate::reconcile::sites::proxies::{Proxies, last_reply};
 use crate::state::runs::running_change::RunningChange;
@@ -278,6 +276,9 @@ fn list(
     let is_owed = |site: &String, entry: &KnownSite| {
         in_git.contains(site) && (released.contains_key(site) || entry.loss().is_none())
     };
+    for (site, _, debt) in stored.debts().filter(|(site, ..)| !in_git.contains(*site)) {
+        debts::pass_on(scope, site, debt)?;
+    }
     if let Some(remarks) = &mut report.remarks
         && stored.losses().any(|(site, entry, _)| !is_owed(site, entry))
     {
@@ -293,7 +294,10 @@ fn list(
         known.sites.retain(|site, entry| released.contains_key(site) || entry.debt.is_some());
         for (site, named) in &released {
             let entry = known.sites.entry(site.clone()).or_default();
-            entry.link = named.site.link(entry.last.as_ref().and_then(|last| last.answered_on));
+            let answered_on = entry.last.as_ref().and_then(|last| last.answered_on);
+            if answered_on.is_some() || entry.link.is_empty() {
+                entry.link = named.site.link(answered_on);
+            }
             entry.servers.clone_from(&named.servers);
         }
     })?;
@@ -309,7 +313,7 @@ fn garbled(name: &str, entry: &KnownSite) -> Option<StackSite> {
 /// Stores that a site is lost, unless its `debt` has got more time meanwhile.
 fn lose(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
     let services = debt.parties.iter().map(String::as_str).chain([scope.name()]);
-    let changes = services.filter_map(|service| change_of(scope, service, debt.answered_at));
+    let changes = services.filter_map(|service| round::change_of(scope, service, debt.answered_at));
     let loss =
         Loss { at: scope.now(), commit: scope.cx.target.id.clone(), changes: changes.collect() };
     let stored = KnownSites::update(&scope.cx.state, scope.name(), |known| {
@@ -319,31 +323,6 @@ fn lose(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
         }
     });
     stored.map(drop)
-}
-
-/// Describes what a `service` has changed since the time `at`, and the way to take that back.
-fn change_of(scope: RunScope<'_>, service: &str, at: DateTime<Utc>) -> Option<(String, String)> {
-    let revert = format!("`git revert` takes that of {service} back");
-    let record = scope.cx.state.record(service).ok()?;
-    if record.services().next().is_none() && record.attempts.is_empty() {
-        return Some((format!("{service} (taken down)"), revert));
-    }
-    let mut versions = BTreeSet::new();
-    let recent = others::changed_since(&scope.cx.state, service, &record, at);
-    for key in recent.iter().flat_map(|change| &change.keys) {
-        let image = record.service(key).map(|it| it.image.clone());
-        versions.insert(image.unwrap_or_else(|| format!("without {}", key.service)));
-    }
-    // A change that has failed and stays is no release, so the present one is the way back.
-    let attempts = record.attempts.values().flat_map(BTreeMap::values);
-    let kept = attempts.filter(|it| it.left_because.is_some());
-    versions.extend(kept.map(|attempt| attempt.goal.image.clone()));
-    let from = recent.map_or(Some(record.release), |change| change.from);
-    let back = from.filter(|_| record.is_release()).map_or(revert, |release| {
-        format!("`renew rollback {service} --to {release}` takes that of {service} back")
-    });
-    let versions = Vec::from_iter(versions).join(", ");
-    (!versions.is_empty()).then(|| (record.hide_secrets(&format!("{service} ({versions})")), back))
 }
 
 /// The warning for a site whose debt is left to a later run.

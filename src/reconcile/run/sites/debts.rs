@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::{may_be_proxy, others};
+use super::may_be_proxy;
+use super::others::{self, OthersInGit};
 use crate::decide::plan::Action;
-use crate::decide::sites::Reply;
+use crate::decide::sites::{Reply, Site};
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::reconcile::run::applied::{Applied, SiteResult};
@@ -73,6 +74,23 @@ pub fn note(
         })?;
     }
     Ok(())
+}
+
+/// Passes the debt of a `site` that git has taken from this service on to the one that has it now, as
+/// when a stack has moved to another folder. The site gets its time anew there.
+///
+/// # Errors
+/// Fails if a file of sites cannot be written.
+pub fn pass_on(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
+    let heir = Site::parse(site).ok().and_then(|site| OthersInGit::default().heir_of(scope, &site));
+    let Some(heir) = heir else { return Ok(()) };
+    let mut debt = Debt { since: scope.now(), stage: DebtStage::Open, ..debt.clone() };
+    debt.parties.insert(scope.name().to_owned());
+    debt.parties.remove(heir);
+    let stored = KnownSites::update(&scope.cx.state, heir, |known| {
+        known.sites.entry(site.to_owned()).or_default().debt.get_or_insert_with(|| debt.clone());
+    });
+    stored.map(drop)
 }
 
 /// Gives a run to each service whose site owes an answer, and has waited for the run of `name`. That

@@ -18,7 +18,7 @@ use crate::stacks::stack::Stacks;
 use crate::stacks::stack::desired::read_desired;
 use crate::stacks::stack::secrets::of_service;
 use crate::state::runs::compared::Compared;
-use crate::state::{History, Record, StateDir, releases};
+use crate::state::{History, Record, Release, StateDir, releases};
 
 /// What the target commit declares for other services, by name; `None` if it does not resolve.
 #[derive(Default)]
@@ -57,6 +57,12 @@ impl OthersInGit {
         let blocks = stacks.settings.as_ref().map_or(&[][..], |it| &it.blocks);
         let is_named = named::of_stacks(&stacks.list, blocks).iter().any(|it| it.site == *site);
         Some(is_named && other.with_settings(blocks).host_settings.verifies_sites())
+    }
+
+    /// Finds the other service for which the target commit names a `site`, with its check on.
+    pub fn heir_of<'a>(&mut self, scope: RunScope<'a>, site: &Site) -> Option<&'a str> {
+        let heir = all(scope).find(|other| self.names(scope, other, site) == Some(true))?;
+        Some(heir.name.as_str())
     }
 
     /// The `proxy` of an `other` service with all that it needs there, such as a filter for the
@@ -106,8 +112,8 @@ pub fn owner_of<'a>(scope: RunScope<'a>, key: &ServiceKey) -> Option<(&'a Servic
 pub struct RecentChange {
     /// The compose services that have another version, or have come or gone.
     pub keys: Keys,
-    /// The number of the earlier release, if that is still kept.
-    pub from: Option<u64>,
+    /// The earlier release, if that is still kept.
+    pub from: Option<Release>,
 }
 
 /// Finds what the releases of a `service` have changed since the time `at`. Healing is no change, and
@@ -133,5 +139,5 @@ pub fn changed_since(
             earlier.service(key).zip(record.service(key)).is_none_or(|(old, new)| !old.runs_as(new))
         });
     }
-    Some(RecentChange { keys, from: earlier.map(|it| it.id) })
+    Some(RecentChange { keys, from: earlier })
 }
