@@ -4,6 +4,7 @@
 //! the sites of other services, whose locks it does not have. All such files share one short lock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
@@ -59,6 +60,8 @@ pub(crate) struct Debt {
     pub status: u16,
     /// The compose service that took that request.
     pub proxy: ServiceKey,
+    /// The address of the host at which it did, unless an earlier version of renew has asked.
+    pub address: Option<IpAddr>,
     /// The end of the last change that bears on the site. Its time to answer counts from there.
     pub since: DateTime<Utc>,
     /// The other services whose changes bear on it, such as that of the proxy.

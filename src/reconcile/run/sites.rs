@@ -109,13 +109,14 @@ fn ask(scope: RunScope<'_>, proxies: &Proxies, sites: &[ServiceSite]) -> Vec<Ans
     let answered = side_by_side(sites, |(service, named)| {
         let (reply, way) =
             (!proxies.is_at_rest(named)).then(|| proxies.ask(named, None, timeout))?;
-        let (status, Way { proxy, origin, .. }) = reply.answer().zip(way)?;
+        let (status, Way { proxy, origin, address }) = reply.answer().zip(way)?;
         let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
         Some(AnsweredSite {
             service: service.clone(),
             site: named.site.to_string(),
             status,
             port: origin.port(),
+            address: Some(address.ip()),
             proxy: proxy.key(),
             proxy_container: proxy.id.0.clone(),
             containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),

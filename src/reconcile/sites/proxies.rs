@@ -18,7 +18,7 @@ use crate::decide::sites::{Origin, Reply};
 use crate::docker::engine::{Container, State};
 use crate::health::ask_site;
 use crate::problem::Problem;
-use crate::state::sites::LastReply;
+use crate::state::sites::{Debt, LastReply};
 use crate::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
 use crate::sys::net::ports::{Port, Protocol};
 
@@ -35,7 +35,7 @@ pub struct Proxies {
 pub struct Way<'a> {
     pub proxy: &'a Container,
     pub origin: Origin,
-    address: SocketAddr,
+    pub address: SocketAddr,
 }
 
 impl Proxies {
@@ -89,11 +89,8 @@ impl Proxies {
                 }
             }
         }
-        let networks = self.servers_of(named).flat_map(|server| &server.networks);
-        let networks: BTreeSet<&str> = networks.map(|network| network.name.as_str()).collect();
         let is_near = |proxy: &Container| {
-            answered.is_some_and(|key| proxy.belongs_to(key))
-                || proxy.networks.iter().any(|network| networks.contains(network.name.as_str()))
+            answered.is_some_and(|key| proxy.belongs_to(key)) || self.shares_network(named, proxy)
         };
         // The proxy that has answered counts even if it is stopped: no other can stand in for it.
         let is_known = answered.is_some_and(|key| self.containers_of(key).next().is_some());
@@ -103,6 +100,23 @@ impl Proxies {
         ways
     }
 
+    /// Like [`Proxies::ways_to`], for a site with a `debt`. If the proxy that has answered is gone, only
+    /// one that takes its place counts: at its address, or in a network of the site.
+    pub fn ways_for_debt(&self, named: &StackSite, debt: &Debt) -> Vec<Way<'_>> {
+        let mut ways = self.ways_to(named, Some(&debt.proxy));
+        ways.retain(|way| {
+            way.proxy.belongs_to(&debt.proxy)
+                || debt.address.is_none_or(|address| address == way.address.ip())
+                || self.shares_network(named, way.proxy)
+        });
+        ways
+    }
+
+    fn shares_network(&self, named: &StackSite, proxy: &Container) -> bool {
+        let mut networks = self.servers_of(named).flat_map(|server| &server.networks);
+        networks.any(|own| proxy.networks.iter().any(|network| network.name == own.name))
+    }
+
     /// Asks a site until it answers. Returns the reply that says most, and where it came from.
     pub fn ask(
         &self,
@@ -110,17 +124,7 @@ impl Proxies {
         answered: Option<&ServiceKey>,
         timeout: Duration,
     ) -> (Reply, Option<Way<'_>>) {
-        let mut best = (Reply::NoProxy, None);
-        for way in self.ways_to(named, answered) {
-            let reply = ask_site(&named.site, (way.origin, way.address), timeout);
-            if reply.answer().is_some() {
-                return (reply, Some(way));
-            }
-            if reply.weight() > best.0.weight() {
-                best = (reply, Some(way));
-            }
-        }
-        best
+        ask_by(self.ways_to(named, answered), named, timeout)
     }
 
     /// Returns true if a site must not be asked, because none of its containers runs, or a request
@@ -145,6 +149,25 @@ impl Proxies {
         let key = key.clone();
         self.containers.iter().filter(move |container| container.belongs_to(&key))
     }
+}
+
+/// Like [`Proxies::ask`], by these `ways`.
+pub fn ask_by<'a>(
+    ways: Vec<Way<'a>>,
+    named: &StackSite,
+    timeout: Duration,
+) -> (Reply, Option<Way<'a>>) {
+    let mut best = (Reply::NoProxy, None);
+    for way in ways {
+        let reply = ask_site(&named.site, (way.origin, way.address), timeout);
+        if reply.answer().is_some() {
+            return (reply, Some(way));
+        }
+        if reply.weight() > best.0.weight() {
+            best = (reply, Some(way));
+        }
+    }
+    best
 }
 
 /// Returns true if a container neither runs nor is about to.

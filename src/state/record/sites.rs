@@ -37,6 +37,9 @@ pub(crate) struct AnsweredSite {
     pub site: String,
     pub status: u16,
     pub port: u16,
+    /// The address of the host at which it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
     /// The compose service that has taken the request.
     pub proxy: ServiceKey,
     /// The id of its container.

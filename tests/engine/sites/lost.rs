@@ -190,6 +190,8 @@ fn a_worker_that_restarts_hides_no_bad_proxy() {
 #[test]
 fn a_proxy_that_is_taken_down_loses_its_sites() {
     let Some(mut rounds) = Rounds::open(&["shop"], Runner::Sync, Network::ByHand) else { return };
+    // Another proxy of this host has a site of the same name.
+    let Some(_other) = Host::with_traefik(&["shop"]) else { return };
     rounds.stack("shop").settings = super::host::impatient();
     rounds.move_proxy("none");
     rounds.stacks.remove("proxy");

@@ -30,7 +30,7 @@ use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::run::sites::overtaking::{self, Overtaking};
 use crate::reconcile::run::sites::{self, ROUTE_DELAY, debts, is_changing, round};
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, last_reply};
+use crate::reconcile::sites::proxies::{Proxies, ask_by, last_reply};
 use crate::state::runs::running_change::RunningChange;
 use crate::state::sites::{Debt, DebtStage, KnownSite, KnownSites, LastReply, Loss};
 use crate::state::{Record, pause};
@@ -180,7 +180,7 @@ impl SiteReview {
             Vec::from_iter(due.filter_map(|(site, _, debt)| Some((site, awake(site)?, debt))));
         let (now, timeout) = (scope.now(), scope.service.health.timeout);
         let replies: Vec<(&String, LastReply)> = side_by_side(&due, |(site, named, debt)| {
-            let (reply, way) = proxies.ask(named, Some(&debt.proxy), timeout);
+            let (reply, way) = ask_by(proxies.ways_for_debt(named, debt), named, timeout);
             (*site, last_reply(reply, way, now))
         });
         self.asked.extend(replies.iter().map(|(site, _)| (*site).clone()));

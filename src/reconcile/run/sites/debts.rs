@@ -121,6 +121,7 @@ fn debt_of(
         answered_at,
         status: answered.status,
         proxy: answered.proxy.clone(),
+        address: answered.address,
         since,
         parties: parties.map(str::to_owned).collect(),
         hint: result.and_then(|it| it.hint.clone()),
