@@ -136,3 +136,23 @@ fn a_sidecar_of_the_proxy_excuses_no_app() {
     host.push();
     host.is_undone("shop");
 }
+
+#[test]
+fn a_wait_outlasts_the_verdict_on_a_bad_change_with_the_same_timeout() {
+    for (bad, good) in [(PROXY, "blog"), ("blog", PROXY)] {
+        let Some(mut rounds) = Rounds::open(&["blog"], Runner::Sync, Network::ByHand) else {
+            return;
+        };
+        for name in [bad, good] {
+            let stack = rounds.stack(name);
+            (stack.tag, stack.settings) = (2, super::rounds::doomed());
+        }
+        rounds.publish_bad(bad);
+        rounds.publish_good(good);
+        rounds.push();
+        let first = rounds.host.sandbox.start_renew(["sync", "--json", bad]);
+        first.wait_for_log(&format!("recreate {bad}"));
+        report(&rounds.host.sandbox.renew(["sync", "--json", good]).expect(0), good, "changed");
+        report(&first.finish().expect(2), bad, "rolled_back");
+    }
+}
