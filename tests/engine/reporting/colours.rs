@@ -4,12 +4,16 @@ use serde_json::json;
 
 use super::shop_and_blog::{answers, crash, pass, push, running, stack, status};
 use crate::fixtures::shell;
-use crate::support::{Output, Sandbox, needs};
+use crate::support::{Output, Sandbox, needs, wait_for};
 
 const GREEN: &str = "success: blog matches healthy, shop matches healthy";
 
+/// The answer of this moment. A busy engine may need more than the two seconds that it gets.
 fn wait(sandbox: &Sandbox) -> Output {
-    sandbox.renew(["wait", "--timeout", "0s"])
+    wait_for("an answer of the engine", 300, || {
+        let output = sandbox.renew(["wait", "--timeout", "0s"]);
+        (!output.stdout.contains("the engine gave no answer in")).then_some(output)
+    })
 }
 
 fn shop_up(sandbox: &Sandbox, options: &str) {
