@@ -13,6 +13,7 @@ pub(crate) mod needs;
 pub(crate) mod next_command;
 pub mod outcome;
 pub mod plan;
+pub(crate) mod proxy_programs;
 pub mod quarantine;
 pub mod repeat;
 pub(crate) mod rollback;

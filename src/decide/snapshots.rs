@@ -205,14 +205,3 @@ impl DataTies {
             .collect()
     }
 }
-
-/// Returns true for an image of Traefik, Caddy, nginx or HAProxy, but not for a tool beside one.
-pub(crate) fn is_proxy(image: &str) -> bool {
-    const PROXIES: [&str; 4] = ["traefik", "caddy", "nginx", "haproxy"];
-    const EDITIONS: [&str; 7] =
-        ["unprivileged", "proxy", "docker", "alpine", "debian", "ubuntu", "cloudflare"];
-    let name = image.rsplit('/').next().and_then(|last| last.split([':', '@']).next());
-    let mut words = name.unwrap_or_default().split('-');
-    words.next().is_some_and(|first| PROXIES.contains(&first))
-        && words.all(|it| EDITIONS.contains(&it))
-}

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::writers::{Contact, Neighbour, Outsider, Ran, SinceSnapshot};
-use super::{DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, SnapshotFor, is_proxy};
+use super::{DataTies, Keys, Member, Parts, Reach, Role, ServiceKey, SnapshotFor};
 use crate::decide::needs::{Edge, Graph};
 
 fn key(name: &str) -> ServiceKey {
@@ -223,18 +223,5 @@ fn only_sight_clears_what_has_failed_a_check_and_an_outsider_counts() {
         since.outsiders = since.ran.keys().map(|key| (key.clone(), outsider.clone())).collect();
         let writer = ties.rule_out_writers(&since).err();
         assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");
-    }
-}
-
-#[test]
-fn a_proxy_is_known_by_the_name_of_its_image() {
-    for image in ["nginx", "r:5000/a/traefik:3", "caddy@sha256:0", "nginxinc/nginx-unprivileged:1"]
-    {
-        assert!(is_proxy(image), "{image}");
-    }
-    for image in
-        ["traefik/whoami", "nginx-prometheus-exporter", "shop:nginx", "nginx-proxy-manager"]
-    {
-        assert!(!is_proxy(image), "{image}");
     }
 }

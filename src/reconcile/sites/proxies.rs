@@ -14,8 +14,9 @@ use chrono::{DateTime, Utc};
 use super::named::StackSite;
 use crate::clients::Clients;
 use crate::decide::plan::{ServiceKey, StopTool};
+use crate::decide::proxy_programs::{self, Lookup};
 use crate::decide::sites::{Origin, Reply};
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::{Container, Inspected, State};
 use crate::health::ask_site;
 use crate::problem::Problem;
 use crate::state::sites::{Debt, LastReply};
@@ -168,6 +169,12 @@ pub fn ask_by<'a>(
         }
     }
     best
+}
+
+/// The lookups of the proxies that the name, the image or the arguments of a container mention.
+pub fn mentioned_by(container: &Inspected) -> Vec<Lookup> {
+    let texts = [&container.name, &container.image_ref].into_iter().chain(&container.arguments.0);
+    proxy_programs::mentioned_in(texts.map(String::as_str))
 }
 
 /// Returns true if a container neither runs nor is about to.

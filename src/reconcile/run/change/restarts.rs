@@ -15,6 +15,7 @@ use super::{Applying, Part};
 use crate::config::Mode;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ContainerState, Gist, ServiceKey, Step};
+use crate::decide::proxy_programs::{self, Lookup};
 use crate::decide::snapshots::Role;
 use crate::docker::compose::Launch;
 use crate::docker::engine::{Container, State};
@@ -212,7 +213,7 @@ fn try_follow_addresses(
     let keeps_addresses = |key: &ServiceKey| {
         let image = plan.target.desired.service(key).map_or("", |it| &it.image);
         ties.has_role(key, Role::Proxy)
-            && (image.contains("nginx") || image.contains("haproxy"))
+            && proxy_programs::mentioned_in([image]).contains(&Lookup::AtStart)
             && scope.service.for_compose_service(&key.service).mode == Mode::Apply
     };
     let mut followed = Keys::new();

@@ -13,6 +13,7 @@
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::proxy_programs::Lookup;
 use crate::decide::sites::Reply;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
@@ -21,14 +22,9 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::is_changing;
 use crate::reconcile::run::sites::others::{self, OthersInGit};
 use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, rests};
+use crate::reconcile::sites::proxies::{Proxies, mentioned_by, rests};
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
 use crate::state::runs::running_change::RunningChange;
-
-/// The proxies that look a name up for each connection.
-const FOLLOWS_ADDRESSES: &[&str] = &["caddy", "traefik"];
-/// The programs that by default do so only at their start.
-const KEEPS_ADDRESSES: &[&str] = &["nginx", "openresty", "haproxy"];
 
 /// The facts from which the excuses of one change are found.
 pub struct Excuses<'a> {
@@ -147,9 +143,12 @@ impl Excuses<'_> {
             let Some(moved) = moved else { continue };
             let Some(seen) = self.undisturbed(front.id.as_str())? else { continue };
             // A proxy that reads labels learns each address. Of the others, only some are known to.
+            let lookups = mentioned_by(&seen);
             let may_keep = match front.belongs_to(&answered.proxy) {
-                true => named.source == Source::List && !runs_one_of(&seen, FOLLOWS_ADDRESSES),
-                false => runs_one_of(&seen, KEEPS_ADDRESSES),
+                true => {
+                    named.source == Source::List && !lookups.contains(&Lookup::ForEachConnection)
+                }
+                false => lookups.contains(&Lookup::AtStart),
             };
             if may_keep {
                 let (name, other) = (&moved.key.service, &front.name);
@@ -172,11 +171,4 @@ impl Excuses<'_> {
             && !now.is_empty()
             && !now.contains(&&old.address)
     }
-}
-
-/// Returns true if the name, the image or the arguments of a container mention one of `programs`.
-fn runs_one_of(container: &Inspected, programs: &[&str]) -> bool {
-    let words = [&container.name, &container.image_ref].into_iter().chain(&container.arguments.0);
-    let mut words = words.map(|word| word.to_ascii_lowercase());
-    words.any(|word| programs.iter().any(|program| word.contains(program)))
 }
