@@ -23,6 +23,7 @@ use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::mounted_text::mounted_text;
 use crate::stacks::model::network::hosts::HostNames;
+use crate::stacks::model::network::{sites, traefik};
 use crate::stacks::model::storage::data::{Data, is_anonymous, reaches, written_by};
 use crate::stacks::model::{Model, hooks};
 use crate::stacks::stack::{Stacks, declared};
@@ -218,12 +219,10 @@ fn reach(
     };
     let mut networks = model.networks_of(&key.service);
     networks.extend((!["", "none", "bridge"].contains(&mode)).then(|| mode.to_owned()));
-    let labels = &definition["labels"];
+    let labels = sites::labels(definition);
     // Labels for Traefik or Caddy make a proxy send requests to it.
-    let is_route = |label: &String| {
-        label.starts_with("traefik.") && labels["traefik.enable"] != "false"
-            || label.starts_with("caddy")
-    };
+    let is_routed =
+        traefik::is_addressed(&labels) || labels.keys().any(|it| it.starts_with("caddy"));
     if definition["ports"].as_array().is_some_and(|ports| !ports.is_empty()) {
         Some(Reach::Port)
     } else if mode == "host" {
@@ -231,7 +230,7 @@ fn reach(
     } else if mode.strip_prefix("container:").is_some_and(|it| model.container_owner(it).is_none())
     {
         Some(Reach::Network(mode.to_owned()))
-    } else if labels.as_object().is_some_and(|all| all.keys().any(is_route)) {
+    } else if is_routed {
         Some(Reach::Labels)
     } else {
         networks

@@ -54,7 +54,7 @@ impl TraefikPorts {
     fn of(declared: &Value) -> TraefikPorts {
         let mut labels = labels(declared);
         labels.retain(|label, _| label.to_ascii_lowercase().starts_with("traefik."));
-        if labels.is_empty() || traefik::is_disabled(&labels) {
+        if !traefik::is_addressed(&labels) {
             return TraefikPorts::default();
         }
         let mut ports = TraefikPorts { has_default: true, ..TraefikPorts::default() };

@@ -6,6 +6,8 @@
 
 use serde_json::Value;
 
+use super::sites::labels;
+use super::traefik;
 use crate::stacks::model::Model;
 use crate::sys::net::ports::{InnerPorts, Port, Protocol};
 
@@ -56,12 +58,13 @@ impl Routes {
     /// nginx-proxy, route to.
     fn add_proxied(&mut self, service: &Value) {
         let (mut proxied, environment) = (Routes::default(), &service["environment"]);
-        let mut is_routed = environment["VIRTUAL_HOST"].is_string();
+        let labels = labels(service);
+        let has_traefik = traefik::is_addressed(&labels);
+        let is_routed = has_traefik || environment["VIRTUAL_HOST"].is_string();
         proxied.add(environment["VIRTUAL_PORT"].as_str().unwrap_or_default(), "tcp");
-        for (label, value) in service["labels"].as_object().into_iter().flatten() {
-            let (label, value) = (label.to_ascii_lowercase(), value.as_str().unwrap_or_default());
-            if label.starts_with("traefik.") && service["labels"]["traefik.enable"] != "false" {
-                is_routed = true;
+        for (label, value) in &labels {
+            let label = label.to_ascii_lowercase();
+            if has_traefik && label.starts_with("traefik.") {
                 if label.ends_with(".loadbalancer.server.port") {
                     proxied
                         .add(value, if label.starts_with("traefik.udp.") { "udp" } else { "tcp" });
@@ -110,6 +113,7 @@ mod tests {
             (json!({ "expose": ["80-81", "53/udp"] }), vec![53, 80, 81], false),
             (json!({ "labels": { port: "3000" } }), vec![3000], false),
             (json!({ "labels": { port: "3000", "traefik.enable": "false" } }), vec![], false),
+            (json!({ "labels": { port: "3000", "traefik.enable": "False" } }), vec![], false),
             (json!({ "labels": { "traefik.enable": "true" } }), vec![], true),
             (
                 json!({ "labels": { "caddy_0.reverse_proxy": "{{upstreams http 8080}}" } }),

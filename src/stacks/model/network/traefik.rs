@@ -47,8 +47,14 @@ pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<
     routers
 }
 
+/// Returns true if there are labels for Traefik, and they do not disable it.
+pub fn is_addressed(labels: &BTreeMap<String, String>) -> bool {
+    labels.keys().any(|label| label.to_ascii_lowercase().starts_with("traefik."))
+        && !is_disabled(labels)
+}
+
 /// Returns true if `traefik.enable` is false, in a spelling of Go's `strconv.ParseBool`.
-pub fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
+fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
     let is_false =
         |value: &str| ["false", "f", "0"].iter().any(|it| value.trim().eq_ignore_ascii_case(it));
     labels
