@@ -19,6 +19,8 @@ const LOCATIONS: &[&str] =
 /// Words in the name of a variable that identifies a build. Its value may contain commit ids.
 const BUILDS: &[&str] =
     &["IMAGE", "TAG", "VERSION", "COMMIT", "REVISION", "RELEASE", "BUILD", "SHA", "DIGEST"];
+/// The variables with which nginx-proxy and its companion are told the public names of sites.
+const OF_SITES: &[&str] = &["VIRTUAL_HOST", "LETSENCRYPT_HOST"];
 /// Last words in the name of a variable that configures the handling of a secret.
 const OPTIONS: &[&str] = &[
     "ALGORITHM",
@@ -57,6 +59,7 @@ pub(super) fn is_setting(name: &str, value: &str) -> bool {
     let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphabetic()).collect();
     let is_place = value.starts_with('/') && has_any(&words, PLACES);
     is_switch(value)
+        || OF_SITES.contains(&name.as_str()) && is_list_of_names(value)
         || (!names_secret(&name) || is_place) && is_plain(value, has_any(&words, BUILDS))
 }
 
@@ -100,6 +103,11 @@ fn is_plain(value: &str, is_build: bool) -> bool {
             .all(|word| is_segment(word) || is_commit(word) || is_build_marker(word));
     }
     !value.contains('@') && value.contains(['/', '.']) && words(value).all(is_segment)
+}
+
+/// Returns true for host names that are joined by commas.
+fn is_list_of_names(value: &str) -> bool {
+    value.chars().all(|c| c.is_ascii_alphanumeric() || ".,-_* ".contains(c))
 }
 
 /// Returns true for an ordinary part of a path or a host name.
@@ -204,6 +212,8 @@ mod tests {
             ("TAG", "RELEASE.2024-05-10T01-41-38Z", true),
             ("WEB_IMAGE", "ghcr.io/a/web:1@sha256:3f2a91c03f2a91c0", true),
             ("DOMAIN", "mycompanyname.example.org", true),
+            ("VIRTUAL_HOST", "n8n.example.org, s3.example.org", true),
+            ("VIRTUAL_HOST", "ada:hunter2@example.org", false),
             ("CONFIG_DIR", "/srv/homeassistant", true),
             ("PASSWORD_MIN_LENGTH", "12", true),
             ("AUTH_PORT", "8080", true),

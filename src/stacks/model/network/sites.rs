@@ -46,7 +46,7 @@ fn of_caddy(labels: &BTreeMap<String, String>) -> Vec<Site> {
         for (label, value) in labels {
             let Some(directive) = label.strip_prefix(&format!("{block}.")) else { continue };
             let words = Vec::from_iter(value.split_whitespace());
-            match (directive.starts_with('@'), &words[..]) {
+            match (unnumbered(directive).starts_with('@'), &words[..]) {
                 // Below a wildcard, a named matcher has the real names.
                 (true, ["host", names @ ..]) => addresses.extend(names),
                 (true, names) if directive.ends_with(".host") => addresses.extend(names),
@@ -99,6 +99,12 @@ mod tests {
             (labels(json!({ "caddy": "a", "caddy.reverse_proxy": "/x* {{upstreams}}" })), "a/x"),
             (
                 labels(json!({ "caddy": "*.a", "caddy.@b": "host b.a", "caddy.@c.host": "c.a" })),
+                "b.a c.a",
+            ),
+            (
+                labels(
+                    json!({ "caddy": "*.a", "caddy.1_@b": "host b.a", "caddy.2_@c.host": "c.a" }),
+                ),
                 "b.a c.a",
             ),
             (labels(json!({ "caddy": ":80 (snippet) a:8443 {$$NAME}", "caddy.email": "a" })), ""),
