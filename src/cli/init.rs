@@ -9,6 +9,7 @@ use super::printing::output;
 use super::printing::screen::Screen;
 use crate::clients::Clients;
 use crate::config::ConfigFile;
+use crate::doctor;
 use crate::git::redact;
 use crate::init::{self, CloneRequest, Draft, Earlier, Keys, OwnStack, Selection};
 use crate::problem::Problem;
@@ -153,7 +154,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
                     wrote_command(it.command())
                 )
             }));
-            let sites = Screen::of_stdout().item("Sites: ", SITES);
+            let sites = Screen::of_stdout().item("Sites: ", &about_sites(&clients, &draft));
             let data = Screen::of_stdout().item("Data: ", DATA);
             let first =
                 if draft.notes.is_empty() { "" } else { "check the points above, and run " };
@@ -166,6 +167,15 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
         Err(problem) => output::print_text(&notes, vec![problem]),
     };
     Ok(signals.exit_code().unwrap_or(code))
+}
+
+/// Says what the check of sites does on this host.
+fn about_sites(clients: &Clients<'_>, draft: &Draft) -> String {
+    let unknown = |config: &_| doctor::unknown_sites(doctor::Host { config, clients });
+    match draft.load().ok().and_then(|loaded| unknown(&loaded.config)).map(Problem::into_parts) {
+        Some(warning) => format!("{}. To change that, {}.", warning.message, warning.resolution),
+        None => SITES.to_owned(),
+    }
 }
 
 fn wrote_command(script: &Path) -> String {

@@ -1,9 +1,12 @@
 //! A *site* is a host name with a path, which this host's reverse proxy serves. This module reads
-//! the address of one, and says which statuses count as an answer.
+//! the address of one, and `reply` says what counts as an answer.
+
+mod reply;
 
 use std::fmt;
 
 use crate::text::url::UrlParts;
+pub(crate) use reply::{Destination, Pace, Precedent, Reply, Screen};
 
 /// The port on which a proxy serves https.
 pub(crate) const HTTPS_PORT: u16 = 443;
@@ -83,6 +86,32 @@ impl Site {
         Ok(Site { origin, ..site })
     }
 
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// Classifies the `location` of a redirect that has come from this `origin`. Returns `None` for an
+    /// ordinary one within the site.
+    pub fn destination(&self, origin: Origin, location: &str) -> Option<Destination> {
+        let (scheme, rest) = location.trim().split_once("//")?;
+        let scheme = scheme.to_ascii_lowercase();
+        ["", "http:", "https:"].contains(&scheme.as_str()).then_some(())?;
+        let UrlParts { place, tail, .. } = UrlParts::after_scheme("", rest);
+        let host = place.split(':').next().unwrap_or_default().trim_end_matches('.');
+        if !host.eq_ignore_ascii_case(&self.host) {
+            return Some(Destination::OtherName);
+        }
+        // Some proxies drop the query.
+        let paths = [self.path.as_str(), self.path.split('?').next().unwrap_or_default()];
+        let is_same = paths.iter().any(|path| path.eq_ignore_ascii_case(&encoded(tail)));
+        let destination = if is_same { Destination::Https } else { Destination::HttpsPath };
+        (scheme == "https:" && origin == Origin::Http(HTTP_PORT)).then_some(destination)
+    }
+
     /// The ways to ask it, in the order in which they are tried.
     pub fn origins(&self) -> Vec<Origin> {
         match self.origin {
@@ -140,63 +169,9 @@ fn encoded(path: &str) -> String {
     text
 }
 
-/// What came of asking a site.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reply {
-    Status(u16),
-    /// Port 80 has redirected to https with this status. A proxy does that for any name.
-    ToHttps(u16),
-    Timeout,
-    /// The connection was refused or broke, or it carried neither TLS nor HTTP.
-    NoConnection,
-    /// No container has the port, so no request was made.
-    NoProxy,
-}
-
-impl Reply {
-    /// Returns the status if the site *answers*. A proxy says 404 if it has no route, and 502 or
-    /// above if it cannot reach the program. A login or a redirect shows that the route works.
-    pub fn answer(self) -> Option<u16> {
-        match self {
-            Reply::Status(404 | 500..) => None,
-            Reply::Status(status) => Some(status),
-            Reply::ToHttps(_) | Reply::Timeout | Reply::NoConnection | Reply::NoProxy => None,
-        }
-    }
-
-    /// Returns true if the proxy seems to have a route, and not to reach its end.
-    pub fn is_unreached(self) -> bool {
-        matches!(self, Reply::Status(502..=504) | Reply::Timeout)
-    }
-
-    /// Ranks the replies that are no answer by how much they say about the site.
-    pub fn weight(self) -> u8 {
-        match self {
-            Reply::Status(500..) => 5,
-            Reply::Timeout => 4,
-            Reply::Status(_) => 3,
-            Reply::ToHttps(_) => 2,
-            Reply::NoConnection => 1,
-            Reply::NoProxy => 0,
-        }
-    }
-}
-
-impl fmt::Display for Reply {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reply::Status(status) => write!(out, "status {status}"),
-            Reply::ToHttps(status) => write!(out, "status {status}, only a redirect to https"),
-            Reply::Timeout => out.write_str("no reply in time"),
-            Reply::NoConnection => out.write_str("the connection to the proxy fails"),
-            Reply::NoProxy => out.write_str("no proxy: no running container has its port"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Reply, Site};
+    use super::{Origin, Site};
 
     #[test]
     fn an_entry_is_read_as_people_type_it() {
@@ -235,10 +210,23 @@ mod tests {
     }
 
     #[test]
-    fn any_status_is_an_answer_but_those_of_a_missing_route_or_a_failure() {
-        let answers = |status| Reply::Status(status).answer() == Some(status);
-        assert!([200, 204, 302, 401, 403, 405, 429].into_iter().all(answers));
-        assert!(![404, 500, 502, 503].into_iter().any(answers));
-        assert_eq!(Reply::ToHttps(308).answer(), None);
+    fn a_redirect_is_told_by_where_it_leads() {
+        use super::Destination::{Https, HttpsPath, OtherName};
+        let site = Site::parse("a.org/b?c=1").unwrap();
+        for (location, from_80, from_443) in [
+            ("https://a.org/b?c=1", Some(Https), None),
+            ("HTTPS://A.org.:8443/b", Some(Https), None),
+            ("https://a.org/b/login", Some(HttpsPath), None),
+            ("https://a.org", Some(HttpsPath), None),
+            ("https://auth.a.org/b?c=1", Some(OtherName), Some(OtherName)),
+            ("//auth.a.org/", Some(OtherName), Some(OtherName)),
+            ("http://a.org/login", None, None),
+            ("/login?back=https://b.org/", None, None),
+        ] {
+            assert_eq!(site.destination(Origin::Http(80), location), from_80, "{location}");
+            assert_eq!(site.destination(Origin::Https(443), location), from_443, "{location}");
+        }
+        let root = Site::parse("a.org").unwrap();
+        assert_eq!(root.destination(Origin::Http(80), "https://a.org"), Some(Https));
     }
 }

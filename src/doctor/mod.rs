@@ -31,6 +31,7 @@ pub(crate) use rivals::UPDATERS;
 pub use rivals::updaters;
 pub(crate) use runners::stopping_jobs;
 pub use runners::{old_timers, runner_of};
+pub(crate) use sites::unknown_sites;
 
 use std::cell::RefCell;
 

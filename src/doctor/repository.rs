@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 use super::files::try_write;
 use super::finding::{DEADLINE, Finding, Host};
-use super::{external, stacks};
+use super::{external, sites, stacks};
 use crate::config::Config;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
@@ -38,6 +38,7 @@ pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
             let resolved = services.flat_map(|facts| &facts.stacks);
             images.extend(resolved.flat_map(|stack| stack.followed.iter().cloned()));
             let external = external::check(host, &inspection);
+            let unknown_sites = sites::check_any(host, &inspection);
             findings.push(remote(config, &git, inspection.fetch_error));
             match inspection.refused {
                 Some(problem) => findings.push(Finding::fail("clone", problem)),
@@ -45,6 +46,7 @@ pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
                 None => {}
             }
             findings.extend(stacks::check(host, inspection.services));
+            findings.extend(unknown_sites);
             findings.extend(external);
         }
         Err(problem) => {

@@ -3,15 +3,31 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::decide::sites::{HTTP_PORT, Origin, Reply, Site};
+use crate::decide::sites::{Origin, Reply, Site};
+use crate::sys::net::client_auth::{self, ClientAuth};
 use crate::sys::net::http::{Client, Http, HttpError, Method, Request};
 
-/// Sends one GET with the name of the `site` to `address`.
+/// Sends one GET with the name of the `site` to `address`. If that is turned away, a handshake finds
+/// out whether it has lacked a client certificate.
 pub(crate) fn ask_site(
     site: &Site,
     (origin, address): (Origin, SocketAddr),
     timeout: Duration,
 ) -> Reply {
+    let reply = get(site, origin, address, timeout);
+    let client_auth = || match origin {
+        Origin::Https(_) => client_auth::probe(site.host(), address, timeout),
+        Origin::Http(_) => ClientAuth::Unseen,
+    };
+    match reply {
+        // nginx completes the handshake, and then refuses the request.
+        Reply::Status(400 | 421) if client_auth() != ClientAuth::Unseen => Reply::WantsCertificate,
+        Reply::NoConnection if client_auth() == ClientAuth::Required => Reply::WantsCertificate,
+        other => other,
+    }
+}
+
+fn get(site: &Site, origin: Origin, address: SocketAddr, timeout: Duration) -> Reply {
     let request =
         Request::new(Method::Get, site.url(origin), timeout).header("Connection", "close");
     let head = match Client::to(address).and_then(|client| client.head(&request)) {
@@ -19,27 +35,26 @@ pub(crate) fn ask_site(
         Err(HttpError::Timeout(_)) => return Reply::Timeout,
         Err(_) => return Reply::NoConnection,
     };
-    let location = head.header("location").unwrap_or_default().to_ascii_lowercase();
-    let is_to_https = (300..400).contains(&head.status) && location.starts_with("https://");
-    if is_to_https && origin == Origin::Http(HTTP_PORT) {
-        Reply::ToHttps(head.status)
-    } else {
-        Reply::Status(head.status)
+    let location = head.header("location").filter(|_| (300..400).contains(&head.status));
+    match location.and_then(|location| site.destination(origin, location)) {
+        Some(destination) => Reply::Redirect(head.status, destination),
+        None => Reply::Status(head.status),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decide::sites::Destination;
     use crate::sys::net::http::fake;
 
     #[test]
     fn the_request_has_the_name_of_the_site_and_follows_nothing() {
-        let to_https = &[("Location", "https://shop.invalid/")];
+        let to_https = &[("Location", "https://shop.invalid/a")];
         let (port, log) = fake::tcp(|_, out| fake::answer(out, 301, to_https, ""));
         let (site, address) = (Site::named("shop.invalid", "/a").unwrap(), ([127, 0, 0, 1], port));
         let ask = |origin| ask_site(&site, (origin, address.into()), Duration::from_secs(60));
-        assert_eq!(ask(Origin::Http(80)), Reply::ToHttps(301));
+        assert_eq!(ask(Origin::Http(80)), Reply::Redirect(301, Destination::Https));
         assert_eq!(ask(Origin::Http(8080)), Reply::Status(301));
         let asked = log.all();
         let seen = Vec::from_iter(asked.iter().map(|it| (it.line.as_str(), it.header("host"))));

@@ -228,7 +228,7 @@ impl Draft {
     }
 
     /// Parses the draft, and makes services of the folders that its patterns match.
-    pub(super) fn load(&self) -> Result<Loaded, Problem> {
+    pub(crate) fn load(&self) -> Result<Loaded, Problem> {
         let loaded = config::parse(self.text().as_bytes(), &self.path);
         let loaded = loaded.map_err(|errors| invalid(&errors))?;
         let folders = loaded.config.folders_on_disk(&as_if_committed);

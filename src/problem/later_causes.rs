@@ -17,6 +17,10 @@ later_causes! {
     DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
     /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
     SITE_SILENT = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
+    /// A site may answer although its app is dead, or [no site is known](proxy.md#see-which-sites-are-protected) behind a proxy.
+    SITE_UNCHECKED = "site_unchecked" in Running: "List an address that reaches the app under `sites` in `x-renew`, or give the app a health check.";
+    /// A change has given a site another class of status, or has removed it. That fails nothing.
+    SITE_CHANGED = "site_changed" in Running: "Nothing is needed if that was intended. Otherwise revert the commit.";
     /// A site answered before a change, and [has not answered since](rules/sites.md#a-lost-site).
     SITE_LOST = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers.";
     /// `renew rollback` or a newer commit has [ended the wait for a site](rules/sites.md#a-fix-wins-at-once), so the run was skipped.

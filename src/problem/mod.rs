@@ -12,8 +12,8 @@ use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
 pub(crate) use later_causes::{
-    DATA_IN_CONTAINER, HELPER_AT_WORK, HELPER_FAILED, ROUTER_TAKEN, SITE_LOST, SITE_SILENT,
-    STAYS_UNHEALTHY, WAIT_ENDED,
+    DATA_IN_CONTAINER, HELPER_AT_WORK, HELPER_FAILED, ROUTER_TAKEN, SITE_CHANGED, SITE_LOST,
+    SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY, WAIT_ENDED,
 };
 
 use crate::secrets::hide;

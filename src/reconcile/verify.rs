@@ -27,7 +27,7 @@ mod listing;
 pub mod meter;
 pub mod neighbours;
 pub mod ports;
-mod readiness;
+pub mod readiness;
 pub mod subject;
 mod track;
 mod undeclared_needs;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::sites::{HTTPS_PORT, Precedent, Reply, Site};
 use crate::problem::{Problem, SITE_LOST};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
@@ -58,6 +59,9 @@ pub(crate) struct Debt {
     pub answered_at: DateTime<Utc>,
     /// The status of that answer.
     pub status: u16,
+    /// Its port, unless an earlier version of renew has asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
     /// The compose service that took that request.
     pub proxy: ServiceKey,
     /// The address of the host at which it did, unless an earlier version of renew has asked.
@@ -144,6 +148,11 @@ impl KnownSites {
         self.sites.iter().filter_map(|(name, site)| Some((name, site, site.debt.as_ref()?)))
     }
 
+    /// The debt of one `site`.
+    pub fn debt_of(&self, site: &Site) -> Option<&Debt> {
+        self.sites.get(&site.to_string())?.debt.as_ref()
+    }
+
     /// The lost sites.
     pub fn losses(&self) -> impl Iterator<Item = (&String, &KnownSite, &Loss)> {
         self.sites.iter().filter_map(|(name, site)| Some((name, site, site.loss()?)))
@@ -169,6 +178,13 @@ impl KnownSites {
     }
 }
 
+impl Debt {
+    /// The answer beside which the replies of its site are judged.
+    pub fn precedent(&self) -> Precedent {
+        Precedent::Answered { status: self.status, port: self.port.unwrap_or(HTTPS_PORT) }
+    }
+}
+
 impl KnownSite {
     pub fn loss(&self) -> Option<&Loss> {
         match &self.debt.as_ref()?.stage {
@@ -182,9 +198,9 @@ impl KnownSite {
         let debt = self.loss().and(self.debt.as_ref())?;
         let reply = self.last.as_ref().map_or("no reply", |last| &last.words);
         let hint = String::from_iter(debt.hint.iter().map(|hint| format!("; {hint}")));
-        let status = debt.status;
+        let before = Reply::stored(debt.status);
         Some(format!(
-            "{name} answered before a change (status {status}), and is down since ({reply}){hint}"
+            "{name} answered before a change ({before}), and is down since ({reply}){hint}"
         ))
     }
 

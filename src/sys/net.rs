@@ -1,5 +1,6 @@
 //! The network: names, addresses, ports, HTTP and TLS.
 
+pub(crate) mod client_auth;
 pub mod crypto;
 pub mod dns;
 pub mod http;

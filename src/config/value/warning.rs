@@ -1,7 +1,9 @@
 //! The keys of the warnings that `acknowledge` can silence.
 
 use super::ValueError;
-use crate::problem::{Cause, DATA_IN_CONTAINER, ROUTER_TAKEN, SITE_SILENT, STAYS_UNHEALTHY};
+use crate::problem::{
+    Cause, DATA_IN_CONTAINER, ROUTER_TAKEN, SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY,
+};
 use crate::text::suggest::nearest;
 
 /// The key of every warning that can be silenced.
@@ -20,6 +22,7 @@ pub(crate) const KEYS: &[&str] = &[
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
     STAYS_UNHEALTHY.key(), DATA_IN_CONTAINER.key(), SITE_SILENT.key(), ROUTER_TAKEN.key(),
+    SITE_UNCHECKED.key(),
 ];
 
 /// The warnings that are told apart by service. So are those with a later cause. The others concern the
@@ -79,7 +82,8 @@ mod tests {
         let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
         for key in KEYS {
             let cause = Cause::from_key(key);
-            let later = [STAYS_UNHEALTHY, DATA_IN_CONTAINER, SITE_SILENT, ROUTER_TAKEN];
+            let later =
+                [STAYS_UNHEALTHY, DATA_IN_CONTAINER, SITE_SILENT, SITE_UNCHECKED, ROUTER_TAKEN];
             let is_later = later.iter().any(|it| it.is(key));
             assert!(Cause::ALL.contains(&cause) || is_later, "{key}");
             let start = if is_of_services(&cause) { "| a service" } else { "| the host" };

@@ -85,6 +85,12 @@ pub(crate) fn is_database(name: &str) -> bool {
     })
 }
 
+/// Returns true if the name of a compose service or of its `image` speaks of a database.
+pub(crate) fn is_server(compose_service: &str, image: &str) -> bool {
+    let image = image.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
+    image.is_some_and(is_database) || is_database(compose_service)
+}
+
 /// Lists the databases that a variable names. A host that `is_known` as one needs no other sign.
 pub(crate) fn hosts(name: &str, value: &str, is_known: impl Fn(&str) -> bool) -> Vec<Host> {
     let name = name.to_lowercase();

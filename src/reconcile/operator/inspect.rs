@@ -65,6 +65,7 @@ pub struct ServiceFacts {
     pub(crate) broken_checks: Vec<Problem>,
     /// A warning for each network that was joined by hand.
     pub(crate) extra_networks: Vec<Problem>,
+    pub(crate) verifies_sites: bool,
     /// Its sites, if `verify.sites` is on.
     pub(crate) sites: Vec<StackSite>,
     /// A warning for each router of Traefik that another stack has too.
@@ -197,6 +198,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
             .unwrap_or_default(),
         references,
         extra_networks: advice.unwrap_or_default(),
+        verifies_sites: service.host_settings.verifies_sites(),
         sites: if service.host_settings.verifies_sites() {
             named::of_stacks(&stacks.list, blocks)
         } else {

@@ -24,6 +24,7 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
 use crate::state::history::ContainerEvidence;
 use crate::state::record::consent::ConsentRequest;
+use crate::state::record::sites::Login;
 use crate::state::sites::LastReply;
 
 /// What became of the planned actions of a run. The *release* is the deployed and verified version
@@ -80,6 +81,8 @@ pub struct Applied {
     pub restarted: BTreeSet<ServiceKey>,
     /// The warnings about sites that do not answer, and have failed nothing.
     pub site_warnings: Vec<Problem>,
+    /// The remarks on sites that answer otherwise than before. They hold only if the change stays.
+    pub site_news: Vec<Problem>,
     /// What came of asking the sites after the change, by service and site.
     pub site_results: BTreeMap<String, BTreeMap<String, SiteResult>>,
     /// True if an earlier run has asked the sites before a change, and has not ended that change.
@@ -103,6 +106,8 @@ pub struct SiteResult {
     pub reply: LastReply,
     /// A likely cause of its silence that is no fault of the change, with the remedy.
     pub hint: Option<String>,
+    /// Its logins before the change, and those that the change gives it.
+    pub logins: Vec<Login>,
 }
 
 impl Applied {

@@ -3,7 +3,8 @@
 //!
 //! A change of `shop` is held to the sites of its own stack. A change of the proxy is also held to
 //! those of every other stack that has the setting, unless that is `contained`: a stack that is not
-//! trusted must not be able to block the proxy.
+//! trusted must not be able to block the proxy. A change of a login is held in the same way to the
+//! sites that it guards (`logins`).
 //!
 //! Only a site that answers now has to answer afterwards. The answers go into the record, which is
 //! stored before a file moves or a container stops, since nobody can ask the old version after a
@@ -14,6 +15,7 @@
 //! afterwards (`debts`).
 
 pub mod debts;
+pub mod logins;
 pub mod others;
 pub mod overtaking;
 pub mod round;
@@ -28,19 +30,21 @@ use super::scope::{LockedRecord, RunScope};
 use crate::config::stack_settings::listed_sites;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Precedent, Site};
 use crate::docker::engine::Container;
-use crate::problem::{Problem, ROUTER_TAKEN};
+use crate::problem::{Problem, ROUTER_TAKEN, SITE_UNCHECKED};
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::sites::logins::Logins;
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, Way, is_on_host};
+use crate::reconcile::sites::proxies::{Proxies, Way, ask_by, is_on_host};
 use crate::reconcile::sites::routers;
 use crate::secrets::hide;
 use crate::stacks::model::network::sites::labels;
 use crate::stacks::model::network::traefik;
 use crate::stacks::stack::{Stack, declared};
 use crate::state::Record;
-use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
+use crate::state::record::sites::{AnsweredSite, ContainerAddress, Login, SitesBefore};
+use crate::state::sites::{Debt, KnownSites};
 use crate::sys::threads::overlap::side_by_side;
 use crate::text::list::join_first;
 use others::OthersInGit;
@@ -55,7 +59,8 @@ pub type ServiceSite = (String, StackSite);
 pub fn may_apply(scope: RunScope<'_>, plan: &Plan) -> bool {
     plan.actions.iter().any(|action| action.step != Step::Nothing)
         && (scope.service.host_settings.verifies_sites()
-            || plan.observation.containers.iter().any(may_be_proxy))
+            || plan.observation.containers.iter().any(may_be_proxy)
+            || !logins::released(scope, &plan.observation.record).within(scope.name()).is_empty())
 }
 
 /// Asks the sites before `actions` begin, and stores those that answer.
@@ -78,13 +83,14 @@ pub fn ask_before(
     record.pending.sites = None;
     let mut answered = Vec::new();
     let at = scope.now();
-    if let Some((proxies, sites)) = held_to(scope, plan, record, &changed)? {
-        answered = ask(scope, &proxies, &sites);
+    let logins = logins::released(scope, record);
+    if let Some((proxies, sites)) = held_to(scope, plan, record, &logins, &changed)? {
+        answered = ask(scope, &proxies, &logins, &sites);
     }
     let passed_on = passed_on(scope, plan, record);
     if !passed_on.is_empty() {
         let proxies = Proxies::find(scope.cx.clients, passed_on.iter().map(|(_, named)| named))?;
-        let theirs = ask(scope, &proxies, &passed_on).into_iter();
+        let theirs = ask(scope, &proxies, &logins, &passed_on).into_iter();
         answered.extend(theirs.map(|it| AnsweredSite { is_passed_on: true, ..it }));
     }
     let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
@@ -104,14 +110,36 @@ pub fn ask_before(
 }
 
 /// Asks those of the `sites` that are not at rest, and returns those that answer.
-fn ask(scope: RunScope<'_>, proxies: &Proxies, sites: &[ServiceSite]) -> Vec<AnsweredSite> {
-    let timeout = scope.service.health.timeout;
-    let answered = side_by_side(sites, |(service, named)| {
-        let (reply, way) =
-            (!proxies.is_at_rest(named)).then(|| proxies.ask(named, None, timeout))?;
-        let (status, Way { proxy, origin, address }) = reply.answer().zip(way)?;
-        let of_stack = proxies.containers.iter().filter(|it| it.project == named.project);
-        Some(AnsweredSite {
+fn ask(
+    scope: RunScope<'_>,
+    proxies: &Proxies,
+    logins: &Logins,
+    sites: &[ServiceSite],
+) -> Vec<AnsweredSite> {
+    let (state, timeout, at) = (&scope.cx.state, scope.service.health.timeout, scope.now());
+    // A site that has turned to 400 must not make that its new normal.
+    let precedent = |(service, named): &ServiceSite| {
+        let known = KnownSites::of(state, service).unwrap_or_default();
+        known.debt_of(&named.site).map_or(Precedent::Open, Debt::precedent)
+    };
+    let awake = sites.iter().filter(|(_, named)| !proxies.is_at_rest(named));
+    let awake = Vec::from_iter(awake.map(|it| (&it.0, &it.1, precedent(it))));
+    let replies = side_by_side(&awake, |(_, named, precedent)| {
+        ask_by(proxies.ways_to(named, None), named, *precedent, timeout)
+    });
+    let (mut answered, mut silent) = (Vec::new(), Vec::new());
+    for ((service, named, precedent), asked) in awake.into_iter().zip(replies) {
+        let Some((status, Way { proxy, origin, address })) = asked.status.zip(asked.way) else {
+            let is_news = service == scope.name() && precedent == Precedent::Open;
+            silent.extend(is_news.then(|| (named.site.to_string(), asked.entry(at))));
+            continue;
+        };
+        let login = |(key, service): (&ServiceKey, &str)| Login {
+            service: service.to_owned(),
+            key: key.clone(),
+            containers: working(proxies.containers_of(key)),
+        };
+        answered.push(AnsweredSite {
             service: service.clone(),
             site: named.site.to_string(),
             status,
@@ -119,11 +147,24 @@ fn ask(scope: RunScope<'_>, proxies: &Proxies, sites: &[ServiceSite]) -> Vec<Ans
             address: Some(address.ip()),
             proxy: proxy.key(),
             proxy_container: proxy.id.0.clone(),
-            containers: of_stack.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect(),
+            containers: working(proxies.containers.iter().filter(|it| it.project == named.project)),
             is_passed_on: false,
-        })
+            logins: logins.of(named).into_iter().map(login).collect(),
+        });
+    }
+    // The notice of the change tells if one of these answers afterwards.
+    let noted = KnownSites::update(state, scope.name(), |known| {
+        silent.iter().for_each(|(site, it)| known.sites.entry(site.clone()).or_default().hear(it));
     });
-    answered.into_iter().flatten().collect()
+    if let Err(problem) = noted {
+        log::warn!("{}: {problem}", scope.name());
+    }
+    answered
+}
+
+/// The ids of those `containers` that work.
+fn working<'c>(containers: impl Iterator<Item = &'c Container>) -> BTreeSet<String> {
+    containers.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect()
 }
 
 /// The sites of the release that git gives to another service, each with the name of that.
@@ -152,7 +193,11 @@ pub fn foresee(
     record: &Record,
 ) -> Result<Option<String>, Problem> {
     let changed = changed_by(plan, record, &plan.actions);
-    let sites = held_to(scope, plan, record, &changed)?.map(|(_, sites)| sites).unwrap_or_default();
+    if changed.is_empty() {
+        return Ok(None);
+    }
+    let held = held_to(scope, plan, record, &logins::released(scope, record), &changed)?;
+    let sites = held.map(|(_, sites)| sites).unwrap_or_default();
     let names: BTreeSet<String> = sites.iter().map(|(_, named)| named.site.to_string()).collect();
     let names = Vec::from_iter(names).join(", ");
     let note = format!("these sites must answer after the change, if they do before it: {names}");
@@ -186,16 +231,23 @@ pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<Stack
     }
     let stacks = &plan.target.effective_stacks().list;
     let named = named::of_stacks(stacks, &record.settings.latest);
+    // A typo that the release has too does not keep its neighbours from being removed.
+    let has_new_typo = |key: &ServiceKey| {
+        let old = record.service(key).map(|it| labels(&it.definition["service"]));
+        let new = declared(stacks, key).map(|(_, it)| labels(it));
+        !traefik::typos(&new.unwrap_or_default())
+            .is_subset(&traefik::typos(&old.unwrap_or_default()))
+    };
     let mut garbled = named::of_release(record);
-    garbled
-        .retain(|old| has_typo(stacks, &old.servers) && named.iter().all(|it| it.site != old.site));
+    garbled.retain(|old| named.iter().all(|it| it.site != old.site));
+    garbled.retain(|old| old.servers.iter().any(has_new_typo));
     [named, garbled].concat()
 }
 
-/// Returns true if one of these compose services has a label that Traefik would refuse.
+/// Returns true if one of these compose services has a typo in a label for Traefik.
 pub fn has_typo(stacks: &[Stack], keys: &Keys) -> bool {
-    keys.iter()
-        .any(|key| declared(stacks, key).is_some_and(|(_, it)| traefik::has_typo(key, &labels(it))))
+    let mut definitions = keys.iter().filter_map(|key| declared(stacks, key));
+    definitions.any(|(_, it)| !traefik::typos(&labels(it)).is_empty())
 }
 
 /// The sites of the release that the target still names. Any other site of the target is new, and
@@ -231,6 +283,12 @@ pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) ->
     sites
 }
 
+/// The warning for a site that has said 429 twice.
+pub fn unchecked(site: &Site) -> Problem {
+    let message = format!("{site} is unchecked: its rate limit refuses renew (status 429)");
+    Problem::setup(SITE_UNCHECKED.cause(), message, "list a path without that limit under `sites`")
+}
+
 /// Joins the first few `sites` for the progress of a run, and hides secrets in them.
 pub fn listed(sites: impl Iterator<Item = String>) -> String {
     hide(&join_first(&Vec::from_iter(sites), ", "))
@@ -258,6 +316,7 @@ fn held_to(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
+    logins: &Logins,
     changed: &Keys,
 ) -> Result<Option<(Proxies, Vec<ServiceSite>)>, Problem> {
     if scope.service.host_settings.ignores_sites() || is_ordered(record) {
@@ -272,7 +331,8 @@ fn held_to(
     let own = kept(&target, record);
     let mut sites = Vec::from_iter(own.into_iter().map(|it| (scope.name().to_owned(), it)));
     let changed_proxies = changed_proxies(plan, changed);
-    if changed_proxies.is_empty() {
+    let changed_logins = logins::touched(plan, logins.within(scope.name()), changed);
+    if changed_proxies.is_empty() && changed_logins.is_empty() {
         sites.retain(|(_, named)| is_changed(named));
     } else {
         sites.extend(of_others(scope));
@@ -284,7 +344,8 @@ fn held_to(
     sites.retain(|(service, named)| {
         let ways = proxies.ways_to(named, None);
         let is_concerned = service == scope.name() && is_changed(named)
-            || ways.iter().any(|way| changed_proxies.contains(&way.proxy.key()));
+            || ways.iter().any(|way| changed_proxies.contains(&way.proxy.key()))
+            || logins::guards(logins, &changed_logins, named);
         is_concerned && !ways.is_empty() && !proxies.is_at_rest(named)
     });
     Ok(Some((proxies, sites)))

@@ -14,9 +14,8 @@ use chrono::{DateTime, Utc};
 use super::named::StackSite;
 use crate::clients::Clients;
 use crate::decide::plan::{ServiceKey, StopTool};
-use crate::decide::proxy_programs::{self, Lookup};
-use crate::decide::sites::{Origin, Reply};
-use crate::docker::engine::{Container, Inspected, State};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Origin, Pace, Precedent, Reply};
+use crate::docker::engine::{Container, State};
 use crate::health::ask_site;
 use crate::problem::Problem;
 use crate::state::sites::{Debt, LastReply};
@@ -39,6 +38,39 @@ pub struct Way<'a> {
     pub address: SocketAddr,
 }
 
+/// What came of asking a site.
+#[derive(Clone, Copy)]
+pub struct Asked<'a> {
+    pub reply: Reply,
+    /// Where the reply came from.
+    pub way: Option<Way<'a>>,
+    /// The status of the reply, if that is an answer.
+    pub status: Option<u16>,
+}
+
+impl Asked<'_> {
+    pub fn port(&self) -> Option<u16> {
+        self.way.map(|way| way.origin.port())
+    }
+
+    /// Sets the `pace` of the next request, at this monotonic time. A first 429 is never an answer. A
+    /// second one has to pass for one, and then true is returned.
+    pub fn mind(&mut self, pace: &mut Pace, now: Duration) -> bool {
+        let is_unchecked = pace.hear(self.reply, now);
+        if let Reply::Status(status) = self.reply
+            && self.reply.is_rate_limited()
+        {
+            self.status = is_unchecked.then_some(status);
+        }
+        is_unchecked
+    }
+
+    /// The entry for this reply, which has come `at` this time.
+    pub fn entry(&self, at: DateTime<Utc>) -> LastReply {
+        LastReply { at, words: self.reply.to_string(), answered_on: self.status.and(self.port()) }
+    }
+}
+
 impl Proxies {
     /// Finds the containers that have the ports of these `sites`.
     ///
@@ -48,8 +80,18 @@ impl Proxies {
         clients: &Clients<'_>,
         sites: impl Iterator<Item = &'s StackSite>,
     ) -> Result<Proxies, Problem> {
-        let ports: BTreeSet<u16> =
-            sites.flat_map(|it| it.site.origins()).map(Origin::port).collect();
+        Proxies::on(clients, &sites.flat_map(|it| it.site.origins()).map(Origin::port).collect())
+    }
+
+    /// Finds the containers that have port 443 or 80.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn on_usual_ports(clients: &Clients<'_>) -> Result<Proxies, Problem> {
+        Proxies::on(clients, &[HTTPS_PORT, HTTP_PORT].into())
+    }
+
+    fn on(clients: &Clients<'_>, ports: &BTreeSet<u16>) -> Result<Proxies, Problem> {
         let containers = clients.engine()?.lasting_containers()?;
         let running = || containers.iter().enumerate().filter(|(_, it)| it.state == State::Running);
         let mut held: Vec<(usize, Port)> = Vec::new();
@@ -58,7 +100,7 @@ impl Proxies {
             held.extend(container.ports.iter().filter(is_wanted).map(|port| (index, *port)));
         }
         // Any other listener on these ports counts if a container in the host's network has it.
-        let mut others = host_sockets(&ports);
+        let mut others = host_sockets(ports);
         others.retain(|socket| !held.iter().any(|(_, port)| port.overlaps(&socket.host_port())));
         let on_host = running().filter(|(_, it)| !others.is_empty() && is_on_host(it));
         let on_host = Vec::from_iter(on_host.map(|(at, it)| (at, OpenSockets::of(it.id.as_str()))));
@@ -72,6 +114,11 @@ impl Proxies {
         entrances.sort_by_key(|(index, address)| (*index, address.port(), address.ip()));
         entrances.dedup_by_key(|(index, address)| (*index, address.port()));
         Ok(Proxies { containers, entrances })
+    }
+
+    /// The containers that have one of the ports.
+    pub fn listeners(&self) -> impl Iterator<Item = &Container> {
+        self.entrances.iter().map(|(index, _)| &self.containers[*index])
     }
 
     /// Lists where a site is asked, in that order.
@@ -113,19 +160,10 @@ impl Proxies {
         ways
     }
 
-    fn shares_network(&self, named: &StackSite, proxy: &Container) -> bool {
+    /// Returns true if a `proxy` is in a network with a container that may serve a site.
+    pub fn shares_network(&self, named: &StackSite, proxy: &Container) -> bool {
         let mut networks = self.servers_of(named).flat_map(|server| &server.networks);
         networks.any(|own| proxy.networks.iter().any(|network| network.name == own.name))
-    }
-
-    /// Asks a site until it answers. Returns the reply that says most, and where it came from.
-    pub fn ask(
-        &self,
-        named: &StackSite,
-        answered: Option<&ServiceKey>,
-        timeout: Duration,
-    ) -> (Reply, Option<Way<'_>>) {
-        ask_by(self.ways_to(named, answered), named, timeout)
     }
 
     /// Returns true if a site must not be asked, because none of its containers runs, or a request
@@ -152,40 +190,35 @@ impl Proxies {
     }
 }
 
-/// Like [`Proxies::ask`], by these `ways`.
+/// Asks a site by these `ways` until it answers, and returns the reply that says most.
 pub fn ask_by<'a>(
     ways: Vec<Way<'a>>,
     named: &StackSite,
+    precedent: Precedent,
     timeout: Duration,
-) -> (Reply, Option<Way<'a>>) {
-    let mut best = (Reply::NoProxy, None);
+) -> Asked<'a> {
+    let mut best = Asked { reply: Reply::NoProxy, way: None, status: None };
     for way in ways {
         let reply = ask_site(&named.site, (way.origin, way.address), timeout);
-        if reply.answer().is_some() {
-            return (reply, Some(way));
+        // If https has a route that fails, a redirect from port 80 leads only there.
+        let fails_on_https = best.reply.is_failure() && best.port() == Some(HTTPS_PORT);
+        let is_detour = fails_on_https && matches!(reply, Reply::Redirect(..));
+        let is_detour = is_detour && way.origin.port() != HTTPS_PORT;
+        let status = reply.answer(way.origin, precedent).filter(|_| !is_detour);
+        let asked = Asked { reply, way: Some(way), status };
+        if status.is_some() || reply.is_rate_limited() {
+            return asked;
         }
-        if reply.weight() > best.0.weight() {
-            best = (reply, Some(way));
+        if reply.weight() > best.reply.weight() {
+            best = asked;
         }
     }
     best
 }
 
-/// The lookups of the proxies that the name, the image or the arguments of a container mention.
-pub fn mentioned_by(container: &Inspected) -> Vec<Lookup> {
-    let texts = [&container.name, &container.image_ref].into_iter().chain(&container.arguments.0);
-    proxy_programs::mentioned_in(texts.map(String::as_str))
-}
-
 /// Returns true if a container neither runs nor is about to.
 pub fn rests(container: &Container) -> bool {
     !matches!(container.state, State::Running | State::Restarting)
-}
-
-/// The entry for a reply that has come `at` this time, and by this `way`.
-pub fn last_reply(reply: Reply, way: Option<Way<'_>>, at: DateTime<Utc>) -> LastReply {
-    let answered_on = reply.answer().and(way).map(|way| way.origin.port());
-    LastReply { at, words: reply.to_string(), answered_on }
 }
 
 /// Returns true if a container is in the host's network.

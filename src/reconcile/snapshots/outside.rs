@@ -14,7 +14,7 @@ use super::members::Members;
 use super::users::Users;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::databases::{Host, is_database};
+use crate::decide::snapshots::databases::{Host, is_database, is_server};
 use crate::decide::snapshots::writers::OutsideTie;
 use crate::decide::snapshots::{Circle, DataTies, databases};
 use crate::docker::engine::{Container, State};
@@ -105,9 +105,7 @@ impl Outside<'_> {
         let own = || self.members.observation.containers_of(key).flat_map(|it| &it.networks);
         let mut names = Vec::new();
         for other in others {
-            let image =
-                other.image_ref.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
-            if (image.is_some_and(is_database) || is_database(&other.compose_service))
+            if is_server(&other.compose_service, &other.image_ref)
                 && other.networks.iter().any(|network| own().any(|it| it.name == network.name))
                 && let Some(seen) = self.members.engine.inspect(&other.id)?
             {

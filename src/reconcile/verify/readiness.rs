@@ -102,6 +102,37 @@ impl ReadinessHistory {
     }
 }
 
+/// Watches databases until they take clients.
+#[derive(Default)]
+pub struct DatabaseWatch(Idleness);
+
+impl DatabaseWatch {
+    /// Returns true if all `databases` are ready. One without a health check has to listen and to
+    /// have been idle for some seconds, since a database listens while it loads.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn poll(
+        &mut self,
+        clients: &Clients<'_>,
+        databases: &[Inspected],
+    ) -> Result<bool, Problem> {
+        self.0.read(clients)?;
+        let mut are_ready = true;
+        for seen in databases {
+            are_ready &= match seen.health {
+                Some(_) => seen.is_healthy(),
+                None => {
+                    ports(clients, seen, None)? == Ports::Open
+                        && self.0.shown_by([seen.id.clone()].into()).is_some()
+                }
+            };
+        }
+        self.0.measure_on(clients)?;
+        Ok(are_ready)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use chrono::TimeDelta;

@@ -49,6 +49,18 @@ pub(crate) struct AnsweredSite {
     /// True if the change passes the site on to that service. The site then cannot fail the change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_passed_on: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub logins: Vec<Login>,
+}
+
+/// A compose service that the proxy asks before it passes a request for a site on.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Login {
+    /// The service that has it.
+    pub service: String,
+    pub key: ServiceKey,
+    /// The ids of its containers that worked.
+    pub containers: BTreeSet<String>,
 }
 
 /// One address of a container.

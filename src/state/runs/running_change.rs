@@ -44,7 +44,7 @@ pub(crate) struct RunningChange {
 pub(crate) struct ProxyTurn {
     /// True if it changes a stack whose sites are checked.
     pub has_sites: bool,
-    /// The other services whose proxy it changes.
+    /// The other services whose proxy or login it changes.
     pub serves: BTreeSet<String>,
 }
 

@@ -3,7 +3,8 @@
 //! Suppose that one commit bumps the images of Traefik and of `shop`, and that the site of `shop` falls
 //! silent. If both changed at once, each would excuse the other, and the bad one would stay. So one
 //! waits for the verdict of the other. Apps never wait for each other, and they may go ahead while the
-//! proxy waits, so a round takes at most one verification longer.
+//! proxy waits, so a round takes at most one verification longer. A login takes its turn as the proxy
+//! does, also with the proxy.
 //!
 //! That is only for changes of nothing but pulled images. Other changes may need each other, as a new
 //! port and its new upstream do, and the first one would be rolled back for want of the second.
@@ -30,7 +31,7 @@ use crate::reconcile::run::pause;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::sites::{
-    self, changed_by, changed_proxies, is_changing, may_be_proxy, of_others_where, others,
+    self, changed_by, changed_proxies, is_changing, logins, of_others_where, others,
 };
 use crate::reconcile::run::targets::{Target, difference};
 use crate::reconcile::sites::named;
@@ -69,9 +70,7 @@ impl TurnWait {
     ) -> Result<Option<TurnWait>, Problem> {
         let settings = &scope.service.host_settings;
         let has_turn = scope.cx.clients.tracker.borrow().as_ref().is_some_and(|it| it.has_turn());
-        let may_matter =
-            settings.verifies_sites() || plan.observation.containers.iter().any(may_be_proxy);
-        if scope.is_inner() || has_turn || !may_matter || settings.ignores_sites() {
+        if scope.is_inner() || has_turn || settings.ignores_sites() {
             return Ok(None);
         }
         let undone =
@@ -144,6 +143,7 @@ impl TurnWait {
         let would_overlap = change.turn.as_ref().is_some_and(|theirs| {
             self.turn.is_in_front_of(other, theirs)
                 || theirs.is_in_front_of(scope.name(), &self.turn)
+                || !self.turn.serves.is_disjoint(&theirs.serves)
         });
         // A killed change keeps its turn if a run is about to finish it.
         let is_resumed = || {
@@ -198,9 +198,18 @@ fn turn_of(
         && gets_only_images(changed)
         && !named::of_release(record).is_empty();
     let mut turn = ProxyTurn { has_sites, ..ProxyTurn::default() };
+    if changed.is_empty() {
+        return Ok(turn);
+    }
+    let takes_turns =
+        |front: &ServiceKey| gets_only_images(&(&behind(plan, [front.clone()]) & changed));
     let mut proxies = changed_proxies(plan, changed);
-    proxies.retain(|proxy| gets_only_images(&(&behind(plan, [proxy.clone()]) & changed)));
-    let sites = if proxies.is_empty() { Vec::new() } else { of_others_where(scope, |_| true) };
+    proxies.retain(takes_turns);
+    let logins = logins::released(scope, record);
+    let mut changed_logins = logins.within(scope.name());
+    changed_logins.retain(takes_turns);
+    let is_in_front = !proxies.is_empty() || !changed_logins.is_empty();
+    let sites = if is_in_front { of_others_where(scope, |_| true) } else { Vec::new() };
     if sites.is_empty() {
         return Ok(turn);
     }
@@ -208,7 +217,10 @@ fn turn_of(
     for (service, named) in sites {
         let ways = found.ways_to(&named, None);
         // A proxy that is down has no ports.
-        if ways.is_empty() || ways.iter().any(|way| proxies.contains(&way.proxy.key())) {
+        if ways.is_empty() && !proxies.is_empty()
+            || ways.iter().any(|way| proxies.contains(&way.proxy.key()))
+            || logins::guards(&logins, &changed_logins, &named)
+        {
             turn.serves.insert(service);
         }
     }

@@ -18,9 +18,9 @@ use crate::answers;
 use crate::clients::freshness::Freshness;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
-use crate::decide::sites::Site;
+use crate::decide::sites::{Pace, Site};
 use crate::events::Role;
-use crate::problem::{Cause, Problem, SITE_LOST, SITE_SILENT};
+use crate::problem::{Cause, Problem, SITE_CHANGED, SITE_LOST, SITE_SILENT};
 use crate::reconcile::preflight::quorum_gate::ASK_EVERY;
 use crate::reconcile::report::{LostSites, Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
@@ -30,7 +30,7 @@ use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::run::sites::overtaking::{self, Overtaking};
 use crate::reconcile::run::sites::{self, ROUTE_DELAY, debts, is_changing, round};
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, ask_by, last_reply};
+use crate::reconcile::sites::proxies::{Proxies, ask_by};
 use crate::state::runs::running_change::RunningChange;
 use crate::state::sites::{Debt, DebtStage, KnownSite, KnownSites, LastReply, Loss};
 use crate::state::{Record, pause};
@@ -42,6 +42,9 @@ use crate::wait::{Halt, Resumable, WaitReason};
 pub struct SiteReview {
     /// The sites that this run has asked. A lost one is not asked again.
     asked: BTreeSet<String>,
+    paces: BTreeMap<String, Pace>,
+    /// The sites that the last poll has asked, without meeting their rate limit.
+    heard: BTreeSet<String>,
     in_git: OthersInGit,
     overtaking: Overtaking,
 }
@@ -120,7 +123,7 @@ impl SiteReview {
         if known.debts().next().is_none() || is_changing(record) {
             return Ok(());
         }
-        let known = self.ask(scope, &known, &released)?;
+        let known = self.ask(scope, &known, &released, report)?;
         let mut awaited = Vec::new();
         for (site, entry, debt) in known.debts() {
             let course = match debt.stage {
@@ -130,7 +133,7 @@ impl SiteReview {
                 DebtStage::Open if cx.clients.round.freshness.get() == Freshness::Shared => {
                     return Err(Halt::Repeat(Freshness::Own));
                 }
-                DebtStage::Open => self.course(scope, applied, debt),
+                DebtStage::Open => self.course(scope, applied, site, debt),
             };
             let reply = entry.last.as_ref().map_or("", |last| &last.words);
             match course {
@@ -169,21 +172,33 @@ impl SiteReview {
         scope: RunScope<'_>,
         known: &KnownSites,
         released: &BTreeMap<String, StackSite>,
+        report: &mut ServiceReport,
     ) -> Result<KnownSites, Problem> {
         let proxies = Proxies::find(scope.cx.clients, released.values())?;
         let awake = |site: &String| released.get(site).filter(|it| !proxies.is_at_rest(it));
-        let is_due = |site: &String, entry: &KnownSite| {
-            entry.loss().is_none() || !self.asked.contains(site) && !is_early(scope, entry)
+        let monotonic = scope.cx.clients.clock.monotonic();
+        let is_due = |site: &String, entry: &KnownSite| match entry.loss() {
+            Some(_) => !self.asked.contains(site) && !is_early(scope, entry),
+            None => self.paces.get(site).is_none_or(|pace| pace.is_due(monotonic)),
         };
         let due = known.debts().filter(|(site, entry, _)| is_due(site, entry));
         let due =
             Vec::from_iter(due.filter_map(|(site, _, debt)| Some((site, awake(site)?, debt))));
         let (now, timeout) = (scope.now(), scope.service.health.timeout);
-        let replies: Vec<(&String, LastReply)> = side_by_side(&due, |(site, named, debt)| {
-            let (reply, way) = ask_by(proxies.ways_for_debt(named, debt), named, timeout);
-            (*site, last_reply(reply, way, now))
+        let all_asked = side_by_side(&due, |(_, named, debt)| {
+            ask_by(proxies.ways_for_debt(named, debt), named, debt.precedent(), timeout)
         });
-        self.asked.extend(replies.iter().map(|(site, _)| (*site).clone()));
+        let mut replies: Vec<(&String, LastReply)> = Vec::new();
+        self.heard.clear();
+        for ((site, named, debt), mut asked) in due.into_iter().zip(all_asked) {
+            let pace = self.paces.entry(site.clone()).or_default();
+            if !matches!(debt.stage, DebtStage::Lost(_)) && asked.mind(pace, monotonic) {
+                report.warn(sites::unchecked(&named.site));
+            }
+            self.asked.insert(site.clone());
+            self.heard.extend((!asked.reply.is_rate_limited()).then(|| site.clone()));
+            replies.push((site, asked.entry(now)));
+        }
         KnownSites::update(&scope.cx.state, scope.name(), |known| {
             for (site, entry) in &mut known.sites {
                 let Some(debt) = &mut entry.debt else { continue };
@@ -212,12 +227,19 @@ impl SiteReview {
     }
 
     /// Decides about an open `debt` whose site is silent.
-    fn course(&mut self, scope: RunScope<'_>, applied: &Applied, debt: &Debt) -> Course {
+    fn course(
+        &mut self,
+        scope: RunScope<'_>,
+        applied: &Applied,
+        site: &str,
+        debt: &Debt,
+    ) -> Course {
         let (cx, name) = (scope.cx, scope.name());
         let is_at_work = |party: &String| {
             RunningChange::of(&cx.state, party).is_some_and(|it| !it.changing.is_empty())
         };
-        let is_overdue = scope.now() >= debt.since + scope.service.verify.timeout;
+        let is_overdue =
+            scope.now() >= debt.since + scope.service.verify.timeout && self.heard.contains(site);
         let has_failed = !applied.failed().is_empty();
         let is_excused_in_pass = debt.parties.iter().any(|it| cx.queue.is_pending(it));
         if (is_excused_in_pass || !is_overdue) && !has_failed && cx.queue.has_earlier_runs(name) {
@@ -301,7 +323,26 @@ fn list(
             entry.servers.clone_from(&named.servers);
         }
     })?;
+    let removed = stored.sites.keys().filter(|site| !known.sites.contains_key(*site));
+    tell_removals(scope, removed, report);
     Ok((known, released))
+}
+
+/// Names the sites that the release no longer has, unless git gives them to another service.
+fn tell_removals<'s>(
+    scope: RunScope<'_>,
+    removed: impl Iterator<Item = &'s String>,
+    report: &mut ServiceReport,
+) {
+    let mut in_git = OthersInGit::default();
+    let mut has_heir =
+        |site| Site::parse(site).is_ok_and(|it| in_git.heir_of(scope, &it).is_some());
+    let is_told = scope.service.host_settings.verifies_sites();
+    for site in removed.filter(|site| is_told && !has_heir(site)) {
+        let message = format!("the site {site} was removed");
+        let advice = "revert the commit if that is a mistake";
+        report.warn(Problem::setup(SITE_CHANGED.cause(), message, advice));
+    }
 }
 
 /// The site of this `name` as it was before its label got a typo.
@@ -328,8 +369,8 @@ fn lose(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
 /// The warning for a site whose debt is left to a later run.
 fn not_yet(site: &str, reply: &str) -> Problem {
     let message = format!(
-        "{site} does not answer yet ({reply}); its proxy has stopped or is changing, so it is asked \
-         again after that"
+        "{site} has no verdict yet ({reply}); its proxy or its login has stopped or is changing, so \
+         it is asked again after that"
     );
     Problem::setup(SITE_SILENT.cause(), message, "`renew status` shows what comes of it")
 }

@@ -122,6 +122,9 @@ pub fn finish(
     data_record::report(scope, record, applied, report);
     applied.site_warnings.iter().for_each(|warning| report.warn(warning.clone()));
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
+    if !scope.is_rollback() && outcome != Outcome::RolledBack {
+        applied.site_news.iter().for_each(|news| report.warn(news.clone()));
+    }
     // A rollback is an inner run, and leaves the following to the run that has started it.
     if !scope.is_rollback() {
         // If this stack was to replace one that has left git, give the old one a run to come back.

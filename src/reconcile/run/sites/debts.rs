@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::may_be_proxy;
 use super::others::{self, OthersInGit};
+use super::{logins, may_be_proxy};
+use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
 use crate::decide::sites::{Reply, Site};
 use crate::problem::Problem;
@@ -53,8 +54,8 @@ pub fn note(
     }
     let mut services = BTreeSet::from_iter(applied.site_results.keys().map(String::as_str));
     services.extend(owed.keys().chain([&name]));
-    // Work on a proxy may mend the site of any service, so all of them get their time anew.
-    let is_of_proxy = has_touched_proxy(plan, applied);
+    // Work on a proxy or a login may mend the site of any service, so all of them get their time anew.
+    let is_of_proxy = has_touched_proxy(scope, plan, record, applied);
     if is_of_proxy {
         services.extend(others::all(scope).map(|other| other.name.as_str()));
     }
@@ -116,10 +117,13 @@ fn debt_of(
     result: Option<&SiteResult>,
 ) -> Debt {
     let of_proxy = others::owner_of(scope, &answered.proxy).map(|(other, _)| other.name.as_str());
-    let parties = of_proxy.into_iter().chain([scope.name()]).filter(|it| *it != answered.service);
+    let logins = answered.logins.iter().chain(result.iter().flat_map(|it| &it.logins));
+    let parties = of_proxy.into_iter().chain(logins.map(|it| it.service.as_str()));
+    let parties = parties.chain([scope.name()]).filter(|it| *it != answered.service);
     Debt {
         answered_at,
         status: answered.status,
+        port: Some(answered.port),
         proxy: answered.proxy.clone(),
         address: answered.address,
         since,
@@ -131,7 +135,7 @@ fn debt_of(
 
 /// Enters a `new` debt. If the site has one already, that goes on, unless the site has answered since.
 fn incur(site: &mut KnownSite, answered: &AnsweredSite, new: &Debt) {
-    let words = Reply::Status(new.status).to_string();
+    let words = Reply::stored(new.status).to_string();
     site.hear(&LastReply { at: new.answered_at, words, answered_on: Some(answered.port) });
     let debt = site.debt.get_or_insert_with(|| new.clone());
     debt.since = debt.since.max(new.since);
@@ -140,13 +144,12 @@ fn incur(site: &mut KnownSite, answered: &AnsweredSite, new: &Debt) {
     debt.hint = new.hint.clone().or(debt.hint.take());
 }
 
-/// Returns true if the run has acted on what may be a proxy or on a part of one, or has judged one.
-fn has_touched_proxy(plan: &Plan, applied: &Applied) -> bool {
+/// Returns true if the run has acted on what may be a proxy or a login, or on a part of one, or has
+/// judged one.
+fn has_touched_proxy(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> bool {
     let proxies = plan.observation.containers.iter().filter(|it| may_be_proxy(it));
-    let proxies = Vec::from_iter(proxies.map(|it| it.key()));
-    let mut touched = applied.tried.iter().chain(&applied.resumed).map(Action::key);
-    !proxies.is_empty() && {
-        let parts = behind(plan, proxies);
-        touched.any(|key| parts.contains(&key))
-    }
+    let mut front = Keys::from_iter(proxies.map(|it| it.key()));
+    front.extend(logins::released(scope, record).within(scope.name()));
+    let touched = applied.tried.iter().chain(&applied.resumed).map(Action::key).collect();
+    !front.is_empty() && !behind(plan, front).is_disjoint(&touched)
 }

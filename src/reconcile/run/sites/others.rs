@@ -14,9 +14,9 @@ use crate::reconcile::run::behind::behind_in;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::sites::named;
 use crate::secrets;
-use crate::stacks::stack::Stacks;
 use crate::stacks::stack::desired::read_desired;
 use crate::stacks::stack::secrets::of_service;
+use crate::stacks::stack::{Stack, Stacks};
 use crate::state::runs::compared::Compared;
 use crate::state::{History, Record, Release, StateDir, releases};
 
@@ -65,7 +65,7 @@ impl OthersInGit {
         Some(heir.name.as_str())
     }
 
-    /// The `proxy` of an `other` service with all that it needs there, such as a filter for the
+    /// The `proxy` or login of an `other` service with all that it needs there, such as a filter for the
     /// engine's socket. A sidecar in its stack is not among them.
     pub fn parts_of(
         &mut self,
@@ -79,6 +79,15 @@ impl OthersInGit {
         };
         let own = containers.iter().filter(|it| desired.service(&it.key()).is_some());
         behind_in(stacks, desired, own, [proxy.clone()])
+    }
+
+    /// The stacks that the target commit has for each other service that resolves.
+    pub fn all_stacks<'a>(&'a mut self, scope: RunScope<'a>) -> Vec<(&'a Service, &'a [Stack])> {
+        for other in all(scope) {
+            self.resolve(scope, other);
+        }
+        let stacks = |other: &Service| Some(&self.0.get(other.name.as_str())?.as_ref()?.0.list[..]);
+        all(scope).filter_map(|other| Some((other, stacks(other)?))).collect()
     }
 
     /// Resolves another service at the target commit, at most once. One that does not resolve will

@@ -5,6 +5,9 @@
 //! URL leads to an nginx `proxy` in front of `api`, and that the new `api` container has got
 //! another IP address, while nginx keeps the old one. So after some seconds of silence such
 //! dependents are restarted once. Only if the URL stays silent does the change count as failed.
+//!
+//! The same cures a client that keeps one connection to its database for life. If the address of that
+//! database has stayed, the one restart waits until the database is ready, and spares a proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,11 +20,14 @@ use crate::config::value::choice::UpdateOrder;
 use crate::decide::answers::Phase;
 use crate::decide::needs::DECLARED;
 use crate::decide::plan::{Action, Changes, ServiceKey, Step};
+use crate::decide::proxy_programs;
+use crate::decide::snapshots::databases;
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::health::HealthUrl;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
+use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::reconcile::preflight::quorum_gate::{ASK_EVERY, OwnUrl};
 use crate::reconcile::report::STEP_LOG;
 use crate::reconcile::run::applied::Applied;
@@ -31,6 +37,7 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::overtaking::{self, Overtaker, Overtaking};
 use crate::reconcile::verify::neighbours::Neighbours;
+use crate::reconcile::verify::readiness::DatabaseWatch;
 use crate::reconcile::verify::{Verdict, poll_again};
 use crate::stacks::stack::declared;
 use crate::state::Record;
@@ -38,20 +45,33 @@ use crate::wait::Resumable;
 
 /// The silence after which dependents are restarted. Most find a new address sooner by themselves.
 const RESTART_AFTER: Duration = Duration::from_secs(5);
+/// The time that it takes at least to find a database idle, after that silence.
+const DATABASE_TIME: Duration = Duration::from_secs(15);
 
 /// The wait for `health.local_url` and the sites.
 pub struct UrlCheck {
     /// The changed compose services, which are suspected if the URL stays silent.
     changed: BTreeSet<ServiceKey>,
-    /// The dependents that are still to be restarted if the URL stays silent, each with the time at
-    /// which the last container that it needs was replaced.
-    stale: BTreeMap<ContainerId, (Container, Option<DateTime<Utc>>)>,
+    /// The dependents that are still to be restarted if the URL stays silent.
+    stale: BTreeMap<ContainerId, Stale>,
+    databases: DatabaseWatch,
     /// The monotonic time since which the URL is asked.
     since: Duration,
     /// How long the URL may stay silent: `verify.timeout`.
     patience: Duration,
     sites: SiteCheck,
     overtaking: Overtaking,
+}
+
+/// A container that has run since before another that it needs was replaced.
+struct Stale {
+    container: Container,
+    /// The time of the last such replacement.
+    replaced: Option<DateTime<Utc>>,
+    /// The replaced databases that have kept their addresses.
+    databases: BTreeSet<ServiceKey>,
+    /// True if one that it needs may have another address.
+    has_old_address: bool,
 }
 
 impl UrlCheck {
@@ -79,21 +99,34 @@ impl UrlCheck {
         }
         let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
         for key in &changed {
-            // The dependents need no restart if the address has stayed. After a rollback they may
-            // still have the address of the failed container, so they are always candidates then.
-            if !plan.target.restores(key) && has_moved(applied, key, containers) == Some(false) {
+            // After a rollback the dependents may still have the address of the failed container.
+            let may_have_moved =
+                plan.target.restores(key) || has_moved(applied, key, containers) != Some(false);
+            let image = plan.target.effective().service(key).map_or("", |it| &it.image);
+            if !may_have_moved && !databases::is_server(&key.service, image) {
                 continue;
             }
             let replaced = plan.observation.containers_of(key).filter_map(|c| c.created).max();
             for dependent in running_dependents(plan, applied, key, containers) {
-                let entry = stale.entry(dependent.id.clone()).or_insert((dependent.clone(), None));
-                entry.1 = entry.1.max(replaced);
+                if !may_have_moved && seems_proxy(plan, dependent) {
+                    continue;
+                }
+                let entry = stale.entry(dependent.id.clone()).or_insert_with(|| Stale {
+                    container: dependent.clone(),
+                    replaced,
+                    databases: BTreeSet::new(),
+                    has_old_address: false,
+                });
+                entry.replaced = entry.replaced.max(replaced);
+                entry.has_old_address |= may_have_moved;
+                entry.databases.extend((!may_have_moved).then(|| key.clone()));
             }
         }
         let since = scope.cx.clients.clock.monotonic();
         let sites = SiteCheck::new(scope, plan, (record, applied), &changed);
         let patience = scope.service.verify.timeout;
-        UrlCheck { changed, stale, since, patience, sites, overtaking: Overtaking::default() }
+        let (databases, overtaking) = Default::default();
+        UrlCheck { changed, stale, databases, since, patience, sites, overtaking }
     }
 
     /// Waits for the URL and the sites to answer. The silence of one that did not answer before the
@@ -133,12 +166,12 @@ impl UrlCheck {
                 OwnUrl::Answers | OwnUrl::Unknown => {
                     // A worker that depends on `web` has no part in the answer of its site.
                     let needed = self.sites.needed(plan);
-                    self.stale.retain(|_, (dependent, _)| needed.contains(&dependent.key()));
-                    self.restart_stale(scope, plan, applied);
+                    self.stale.retain(|_, it| needed.contains(&it.container.key()));
+                    self.restart_stale(scope, plan, applied)?;
                     continue;
                 }
                 OwnUrl::Silent(_) => {
-                    self.restart_stale(scope, plan, applied);
+                    self.restart_stale(scope, plan, applied)?;
                     continue;
                 }
             };
@@ -185,7 +218,7 @@ impl UrlCheck {
         let now = clients.clock.monotonic();
         if !self.sites.is_early(now) {
             self.sites.poll(scope, plan, applied)?;
-            if self.sites.is_done() || now - self.since >= patience {
+            if self.sites.is_overdue(self.since + patience) {
                 return Ok(());
             }
         }
@@ -220,9 +253,46 @@ impl UrlCheck {
         )))
     }
 
-    /// Restarts the dependents that may have an outdated address, except those that renew only
-    /// observes. The wait for the URL then begins anew.
-    fn restart_stale(&mut self, scope: RunScope<'_>, plan: &Plan, applied: &mut Applied) {
+    /// Waits until the databases are ready whose clients are to be restarted. Gives up the restart of
+    /// those clients if that takes too long.
+    fn await_databases(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &Applied,
+    ) -> Resumable<()> {
+        let clients = scope.cx.clients;
+        let mere_clients = self.stale.values().filter(|it| !it.has_old_address);
+        let databases = BTreeSet::from_iter(mere_clients.flat_map(|it| &it.databases));
+        let mut seen = Vec::new();
+        for container in databases.iter().flat_map(|key| plan.observation.containers_of(key)) {
+            let inspected = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
+            let Some(mut database) = inspected else { continue };
+            hide_waived_check(&applied.initial_state.checks, &container.key(), &mut database);
+            seen.push(database);
+        }
+        if seen.is_empty() || self.databases.poll(clients, &seen)? {
+            return Ok(());
+        }
+        if clients.clock.monotonic() - self.since < self.patience.max(DATABASE_TIME) {
+            return Err(poll_again(clients, ASK_EVERY));
+        }
+        self.stale.retain(|_, it| it.has_old_address);
+        Ok(())
+    }
+
+    /// Restarts the stale dependents, except those that renew only observes. The wait for the URL then
+    /// begins anew.
+    fn restart_stale(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+    ) -> Resumable<()> {
+        self.await_databases(scope, plan, applied)?;
+        if self.stale.is_empty() {
+            return Ok(());
+        }
         let launcher = Launcher {
             clients: scope.cx.clients,
             service: scope.service,
@@ -230,7 +300,7 @@ impl UrlCheck {
             observation: &plan.observation,
             state: &scope.cx.state,
         };
-        for (container, replaced) in std::mem::take(&mut self.stale).into_values() {
+        for Stale { container, replaced, .. } in std::mem::take(&mut self.stale).into_values() {
             let (key, name) = (container.key(), &container.compose_service);
             let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
             let Some((stack, _)) = declared(&plan.target.stacks.list, &key) else { continue };
@@ -248,6 +318,7 @@ impl UrlCheck {
             }
         }
         self.since = scope.cx.clients.clock.monotonic();
+        Ok(())
     }
 }
 
@@ -302,10 +373,22 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
                      it follows {name} at once"
                 ),
             };
-            notes.push(format!("{name} got another address; {other} {what}. {advice}"));
+            let cause = if has_moved { "got another address" } else { "was replaced" };
+            notes.push(format!("{name} {cause}; {other} {what}. {advice}"));
         }
     }
     Ok(notes)
+}
+
+/// Returns true if the name, the image or the program of a container speaks of a proxy.
+fn seems_proxy(plan: &Plan, container: &Container) -> bool {
+    let Some((_, definition)) = declared(&plan.target.stacks.list, &container.key()) else {
+        return false;
+    };
+    let programs = [&definition["image"], &definition["entrypoint"][0], &definition["command"][0]];
+    let name = container.compose_service.as_str();
+    let texts = programs.into_iter().filter_map(|it| it.as_str()).chain([name]);
+    name.contains("proxy") || !proxy_programs::mentioned_in(texts).is_empty()
 }
 
 /// Returns true if an address of a compose service is gone; `None` if the old ones are unknown.

@@ -4,24 +4,27 @@
 //! over. Its silence then speaks against the change, unless `excuses` finds another cause. A site
 //! whose silence is excused anyway is not waited for. Any other site of a changed stack is asked only
 //! so that the notice can say that it does not answer.
+//!
+//! A login may shut one site out on purpose, or that site may have a fault of its own. So the sites that
+//! it guards speak against its change only if none of them answers.
 
 mod excuses;
+mod watched;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::{ServiceKey, Step};
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Reply};
 use crate::problem::{Problem, SITE_SILENT};
 use crate::reconcile::run::applied::{Applied, SiteResult};
 use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::others::OthersInGit;
-use crate::reconcile::run::sites::{self, ROUTE_DELAY};
-use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, last_reply};
+use crate::reconcile::run::sites::{self, ROUTE_DELAY, logins};
+use crate::reconcile::sites::named::StackSite;
+use crate::reconcile::sites::proxies::{Proxies, ask_by};
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, SitesBefore};
@@ -29,6 +32,7 @@ use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
 use crate::text::list::join_first;
 use excuses::Excuses;
+use watched::{Duty, Watched};
 
 /// The time for which a container has run when it gets its first verdict.
 const FIRST_VERDICT: Duration = Duration::from_secs(1);
@@ -46,51 +50,11 @@ pub struct SiteCheck {
     /// The monotonic time before which an answer may come from the configuration before a signal,
     /// or by the route of the old labels: a new container often gets the address of the old one.
     due: Duration,
+    /// The changed logins behind which a site has answered.
+    working_logins: Keys,
     was_asked: bool,
     /// True once the silence of a site has counted against the change.
     has_failed: bool,
-}
-
-struct Watched {
-    named: StackSite,
-    duty: Duty,
-    /// Its last reply.
-    reply: Reply,
-}
-
-/// The reason for which a site is asked.
-enum Duty {
-    /// It is owed by a stack that has changed.
-    Own(AnsweredSite),
-    /// It is owed by the proxy, and its own stack has not changed.
-    Proxied(AnsweredSite),
-    /// It is owed by nobody, and is waited for until this monotonic time.
-    Told(Duration),
-}
-
-impl Watched {
-    fn before(&self) -> Option<&AnsweredSite> {
-        match &self.duty {
-            Duty::Own(before) | Duty::Proxied(before) => Some(before),
-            Duty::Told(_) => None,
-        }
-    }
-
-    /// The compose services that take a request for it.
-    fn front(&self) -> impl Iterator<Item = ServiceKey> {
-        self.named.servers.iter().chain(self.before().map(|it| &it.proxy)).cloned()
-    }
-
-    /// The warning for a site that does not answer, and fails nothing.
-    fn warning(&self) -> Problem {
-        site_silent(format!("{} does not answer ({})", self.named.site, self.reply))
-    }
-
-    /// The warning for a site that answered by https before, and answers on this `port` now.
-    fn lost_https(&self, port: Option<u16>) -> Option<Problem> {
-        let before = self.before().filter(|it| it.port == HTTPS_PORT && port == Some(HTTP_PORT))?;
-        Some(site_silent(format!("{} no longer answers by https, only by plain http", before.site)))
-    }
 }
 
 impl SiteCheck {
@@ -105,41 +69,16 @@ impl SiteCheck {
             return SiteCheck::default();
         }
         let before = record.pending.sites.clone().unwrap_or_default();
-        let answered = |service: &str, named: &StackSite| {
-            let site = named.site.to_string();
-            let mut held_to = before.answered.iter().filter(|it| !it.is_passed_on);
-            held_to.find(|it| it.service == service && it.site == site).cloned()
-        };
-        // Healing and a rollback bring nothing new, so they ask only what is owed.
-        let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
-        let is_told = !scope.is_rollback()
-            && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
-        let target = sites::of_target(scope, plan, record);
-        let kept = sites::kept(&target, record);
-        // A site with an older debt is asked at the end of the run.
-        let known = KnownSites::of(&scope.cx.state, scope.name()).unwrap_or_default();
-        let has_debt = |named: &StackSite| known.debts().any(|it| *it.0 == named.site.to_string());
-        let now = scope.cx.clients.clock.monotonic();
-        let (soak, mut duties) = (scope.service.verify.soak, Vec::new());
-        for named in target {
-            let has = |keys: &Keys| keys.iter().any(|key| key.project == named.project);
-            let duty = match answered(scope.name(), &named) {
-                Some(before) if has(changed) => Duty::Own(before),
-                Some(before) => Duty::Proxied(before),
-                None if !is_told || !has(&deployed) || has_debt(&named) => continue,
-                None if kept.iter().any(|old| old.site == named.site) => Duty::Told(now),
-                None => Duty::Told(now + (ROUTE_DELAY + FIRST_VERDICT).saturating_sub(soak)),
-            };
-            duties.push((named, duty));
+        let mut open = select(scope, plan, (record, applied), &before, changed);
+        let mut in_git = OthersInGit::default();
+        for watched in open.iter_mut().filter(|it| matches!(it.duty, Duty::Own(_))) {
+            let arriving = logins::arriving(scope, plan, record, &mut in_git, &watched.named);
+            watched.logins.extend(arriving);
         }
-        if before.answered.iter().any(|it| it.service != scope.name()) {
-            for (service, named) in sites::of_others(scope) {
-                duties.extend(answered(&service, &named).map(|it| (named, Duty::Proxied(it))));
-            }
-        }
-        let mut servers = duties.iter().flat_map(|(named, _)| &named.servers);
+        let (now, soak) = (scope.cx.clients.clock.monotonic(), scope.service.verify.soak);
+        let front = Keys::from_iter(open.iter().flat_map(Watched::front));
         let is_relabelled =
-            servers.any(|key| changed.contains(key) && has_new_labels(plan, record, key));
+            front.intersection(changed).any(|key| has_new_labels(plan, record, key));
         let due = if applied.tried.iter().any(|action| action.step == Step::Signal) {
             now + RELOAD_TIME
         } else if is_relabelled {
@@ -147,10 +86,13 @@ impl SiteCheck {
         } else {
             now
         };
-        let open = duties.into_iter();
-        let open =
-            open.map(|(named, duty)| Watched { named, duty, reply: Reply::NoProxy }).collect();
-        SiteCheck { open, before, changed: changed.clone(), due, ..SiteCheck::default() }
+        SiteCheck { open, before, changed: changed.clone(), in_git, due, ..SiteCheck::default() }
+    }
+
+    /// Returns true if each open site has had its last chance by the monotonic time `deadline`. One
+    /// with a rate limit gets that after its pause.
+    pub fn is_overdue(&self, deadline: Duration) -> bool {
+        self.open.iter().all(|it| it.asked_at >= deadline && !it.reply.is_rate_limited())
     }
 
     /// Returns true if it is too early to ask, at this monotonic time.
@@ -183,10 +125,11 @@ impl SiteCheck {
         applied: &mut Applied,
     ) -> Result<Option<bool>, Problem> {
         self.poll(scope, plan, applied)?;
-        Ok(self.has_failed.then(|| self.is_done()))
+        let is_spared = |it: &Watched| it.is_spared_by(&self.working_logins);
+        Ok(self.has_failed.then(|| self.open.iter().all(is_spared)))
     }
 
-    /// Asks each open site once, and keeps those that are still waited for.
+    /// Asks each open site that is due once, and keeps those that are still waited for.
     pub fn poll(
         &mut self,
         scope: RunScope<'_>,
@@ -199,34 +142,47 @@ impl SiteCheck {
         self.was_asked = true;
         let (clients, timeout) = (scope.cx.clients, scope.service.health.timeout);
         let proxies = Proxies::find(clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, in_git, .. } = self;
+        let SiteCheck { open, before, changed, in_git, working_logins, .. } = self;
         let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
         // A request to a stack that has begun its own change could pass for a customer's, and keep
         // its snapshot from being restored.
         open.retain(|it| match &it.duty {
             _ if proxies.is_at_rest(&it.named) => false,
-            Duty::Proxied(before) => !excuses.is_changing(&before.service),
-            Duty::Own(_) | Duty::Told(_) => true,
+            Duty::Proxied(before) | Duty::Guarded(before, _) => {
+                !excuses.is_changing(&before.service)
+            }
+            Duty::Own(_) | Duty::Told { .. } => true,
         });
-        let ask = |it: &Watched| proxies.ask(&it.named, it.before().map(|it| &it.proxy), timeout);
-        let (asked_at, replies) = (scope.now(), side_by_side(open, ask));
-        for (watched, (reply, way)) in std::mem::take(open).into_iter().zip(replies) {
-            let watched = Watched { reply, ..watched };
-            let result = SiteResult { reply: last_reply(reply, way, asked_at), hint: None };
-            let port = result.reply.answered_on;
+        let (asked_at, now) = (scope.now(), clients.clock.monotonic());
+        let due = Vec::from_iter(open.extract_if(.., |it| it.pace.is_due(now)));
+        let replies = side_by_side(&due, |it| {
+            let ways = proxies.ways_to(&it.named, it.before().map(|it| &it.proxy));
+            ask_by(ways, &it.named, it.precedent(), timeout)
+        });
+        for (watched, mut asked) in due.into_iter().zip(replies) {
+            let mut watched = Watched { reply: asked.reply, asked_at: now, ..watched };
+            let is_unchecked = asked.mind(&mut watched.pace, now);
+            let logins = watched.logins.clone();
+            let result = SiteResult { reply: asked.entry(asked_at), hint: None, logins };
             let service = watched.before().map_or(scope.name(), |it| &it.service).to_owned();
             let of_service = applied.site_results.entry(service).or_default();
             of_service.insert(watched.named.site.to_string(), result);
             match &watched.duty {
-                _ if port.is_some() => applied.site_warnings.extend(watched.lost_https(port)),
-                Duty::Told(until) if clients.clock.monotonic() >= *until => {
-                    applied.site_warnings.push(watched.warning());
+                _ if is_unchecked => {
+                    applied.site_warnings.push(sites::unchecked(&watched.named.site))
                 }
-                Duty::Proxied(before) if excuses.is_disturbed(&watched.named, before)? => {}
-                Duty::Own(before) if excuses.lacks_a_server(&watched.named, before) => {}
-                Duty::Own(before) | Duty::Proxied(before)
-                    if excuses.is_proxy_disturbed(&watched.named, before)? => {}
-                Duty::Own(_) | Duty::Proxied(_) | Duty::Told(_) => open.push(watched),
+                duty if asked.status.is_some() => {
+                    if let Duty::Guarded(_, logins) = duty {
+                        working_logins.extend(logins.iter().cloned());
+                    }
+                    applied.site_warnings.extend(watched.lost_https(asked.port()));
+                    applied.site_news.extend(watched.news());
+                }
+                Duty::Told { until, .. } if now >= *until && !asked.reply.is_rate_limited() => {
+                    applied.site_warnings.extend(watched.warning());
+                }
+                _ if excuses.cover(&watched)? => {}
+                _ => open.push(watched),
             }
         }
         Ok(())
@@ -253,12 +209,13 @@ impl SiteCheck {
         patience: Duration,
     ) -> Result<Vec<(ServiceKey, String)>, Problem> {
         let proxies = Proxies::find(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, in_git, .. } = self;
+        let SiteCheck { open, before, changed, in_git, working_logins, .. } = self;
         let excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
         let mut silent: Vec<(Keys, String)> = Vec::new();
         for watched in std::mem::take(open) {
-            let Some(before) = watched.before() else {
-                applied.site_warnings.push(watched.warning());
+            let Some(before) = watched.before().filter(|_| !watched.is_spared_by(working_logins))
+            else {
+                applied.site_warnings.extend(watched.warning());
                 continue;
             };
             if let Some(hint) = excuses.outdated_address(&watched.named, before, watched.reply)? {
@@ -266,20 +223,7 @@ impl SiteCheck {
                 of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
                 continue;
             }
-            // If the site is meant to go, its owner has to know where git still names it.
-            let listed_by = match watched.named.source {
-                Source::List if before.service != scope.name() => {
-                    format!(", which {} lists in its x-renew,", before.service)
-                }
-                Source::List | Source::Label => String::new(),
-            };
-            let message = format!(
-                "{}{listed_by} answered before the change (status {}), and still fails {} s after it ({})",
-                before.site,
-                before.status,
-                patience.as_secs(),
-                watched.reply
-            );
+            let message = watched.failure(before, scope.name(), patience);
             silent.push((suspects(plan, &watched, changed), message));
             open.push(watched);
         }
@@ -293,8 +237,63 @@ impl SiteCheck {
     }
 }
 
-fn site_silent(message: String) -> Problem {
-    Problem::setup(SITE_SILENT.cause(), message, "`renew doctor` asks it again")
+/// Selects the sites to ask after a change, each with the reason.
+fn select(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    (record, applied): (&Record, &Applied),
+    before: &SitesBefore,
+    changed: &Keys,
+) -> Vec<Watched> {
+    let answered = |service: &str, named: &StackSite| {
+        let site = named.site.to_string();
+        let mut held_to = before.answered.iter().filter(|it| !it.is_passed_on);
+        held_to.find(|it| it.service == service && it.site == site).cloned()
+    };
+    let all_logins = before.answered.iter().flat_map(|it| &it.logins).map(|it| it.key.clone());
+    let changed_logins = logins::touched(plan, all_logins.collect(), changed);
+    let changed_proxies = sites::changed_proxies(plan, changed);
+    let in_front = |before: AnsweredSite| {
+        let logins = &before.logins.iter().map(|it| it.key.clone()).collect() & &changed_logins;
+        match logins.is_empty() || changed_proxies.contains(&before.proxy) {
+            true => Duty::Proxied(before),
+            false => Duty::Guarded(before, logins),
+        }
+    };
+    // Healing and a rollback bring nothing new, so they ask only what is owed.
+    let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
+    let is_told = !scope.is_rollback()
+        && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
+    let target = sites::of_target(scope, plan, record);
+    let kept = sites::kept(&target, record);
+    let known = KnownSites::of(&scope.cx.state, scope.name()).unwrap_or_default();
+    let now = scope.cx.clients.clock.monotonic();
+    let (soak, mut selected) = (scope.service.verify.soak, Vec::new());
+    for named in target {
+        let has = |keys: &Keys| keys.iter().any(|key| key.project == named.project);
+        let duty = match answered(scope.name(), &named) {
+            Some(before) if has(changed) => Duty::Own(before),
+            Some(before) => in_front(before),
+            // A site with an older debt is asked at the end of the run.
+            None if !is_told || !has(&deployed) || known.debt_of(&named.site).is_some() => continue,
+            None if kept.iter().any(|old| old.site == named.site) => {
+                let entry = known.sites.get(&named.site.to_string()).filter(|it| it.was_silent());
+                let silence = entry.and_then(|it| it.last.clone()).map(|last| last.words);
+                Duty::Told { until: now, silence }
+            }
+            None => {
+                let until = now + (ROUTE_DELAY + FIRST_VERDICT).saturating_sub(soak);
+                Duty::Told { until, silence: None }
+            }
+        };
+        selected.push(Watched::new(named, duty));
+    }
+    if before.answered.iter().any(|it| it.service != scope.name()) {
+        for (service, named) in sites::of_others(scope) {
+            selected.extend(answered(&service, &named).map(|it| Watched::new(named, in_front(it))));
+        }
+    }
+    selected
 }
 
 /// Returns true if a compose service of the release is to run with other labels.

@@ -1,5 +1,5 @@
-//! Reads the routers that a compose service defines in labels for Traefik, and the sites in their
-//! rules.
+//! Reads the routers and middlewares that a compose service defines in labels for Traefik, and the
+//! sites in the rules of the routers.
 //!
 //! A rule is a boolean expression, such as ``Host(`a.org`) && (Path(`/up`) || PathPrefix(`/api`))``.
 //! It is multiplied out into alternatives, here `a.org/up` and `a.org/api`. An alternative is a
@@ -9,10 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::plan::ServiceKey;
 use crate::decide::sites::Site;
+use crate::text::url::UrlParts;
 
 /// The most alternatives of a rule, and the deepest nesting. Real rules stay far below both.
 const ALTERNATIVES_MAX: usize = 64;
 const DEPTH_MAX: usize = 16;
+
+/// The matchers of HTTP routers in Traefik 2 and 3.
+#[rustfmt::skip] // A table.
+const MATCHERS: [&str; 14] = [
+    "clientip", "header", "headerregexp", "headers", "headersregexp", "host", "hostheader",
+    "hostregexp", "method", "path", "pathprefix", "pathregexp", "query", "queryregexp",
+];
 
 /// The options of a router, such as `rule` and `service`, by their names in lower case.
 pub type Router = BTreeMap<String, String>;
@@ -62,24 +70,69 @@ fn is_disabled(labels: &BTreeMap<String, String>) -> bool {
         .any(|(label, value)| label.eq_ignore_ascii_case("traefik.enable") && is_false(value))
 }
 
-/// Returns true if Traefik would refuse a label: a rule with a wrong syntax, or a misspelt section
-/// such as `traefik.http.router`.
-pub fn has_typo(key: &ServiceKey, labels: &BTreeMap<String, String>) -> bool {
+/// The labels that their author cannot have meant, with their values: a rule that Traefik refuses or
+/// that no name can match, or a misspelt section such as `traefik.http.router`.
+pub fn typos(labels: &BTreeMap<String, String>) -> BTreeSet<(&String, &String)> {
     const SECTIONS: [&str; 4] = ["routers", "services", "middlewares", "serverstransports"];
-    let lower = Vec::from_iter(labels.keys().map(|label| label.to_ascii_lowercase()));
-    let mut sections =
-        lower.iter().filter_map(|it| it.strip_prefix("traefik.http.")?.split('.').next());
-    let routers = routers(key, labels);
-    let mut rules = routers.values().filter_map(|router| router.get("rule"));
-    !is_disabled(labels) && sections.any(|it| !SECTIONS.contains(&it))
-        || rules.any(|rule| sites_in(rule).is_none())
+    let is_typo = |(label, value): &(&String, &String)| match label
+        .to_ascii_lowercase()
+        .splitn(5, '.')
+        .collect::<Vec<_>>()[..]
+    {
+        ["traefik", "http", "routers", _, "rule"] => {
+            alternatives(value).is_none_or(|all| all.iter().any(Alternative::has_several_names))
+        }
+        ["traefik", "http", section, ..] => !SECTIONS.contains(&section),
+        _ => false,
+    };
+    labels.iter().filter(|_| !is_disabled(labels)).filter(is_typo).collect()
 }
 
 /// The sites in a rule; `None` if it cannot be read.
 pub fn sites_in(rule: &str) -> Option<Vec<Site>> {
+    Some(alternatives(rule)?.into_iter().filter_map(|it| Site::named(it.host?, it.path)).collect())
+}
+
+fn alternatives(rule: &str) -> Option<Vec<Alternative<'_>>> {
     let mut parser = Parser { rest: rule, depth: 0 };
-    let alternatives = parser.any_of().filter(|_| parser.rest.trim().is_empty())?;
-    Some(alternatives.into_iter().filter_map(|it| Site::named(it.host?, it.path)).collect())
+    parser.any_of().filter(|_| parser.rest.trim().is_empty())
+}
+
+/// A middleware that may lead to a login.
+#[derive(Debug, PartialEq)]
+pub enum Middleware {
+    /// It asks the host of this name, in lower case.
+    ForwardAuth(String),
+    /// It stands for the middlewares of these names.
+    Chain(BTreeSet<String>),
+}
+
+/// Finds such middlewares, by name, in the labels of a compose service.
+pub fn middlewares(labels: &BTreeMap<String, String>) -> BTreeMap<String, Middleware> {
+    let read = |(label, value): (&String, &String)| {
+        let middleware = match label.to_ascii_lowercase().splitn(5, '.').collect::<Vec<_>>()[..] {
+            ["traefik", "http", "middlewares", _, "forwardauth.address"] => {
+                let host = UrlParts::split(value.trim())?.place.split(':').next()?;
+                Middleware::ForwardAuth(host.to_ascii_lowercase())
+            }
+            ["traefik", "http", "middlewares", _, "chain.middlewares"] => {
+                Middleware::Chain(names_in(value))
+            }
+            _ => return None,
+        };
+        Some((label.split('.').nth(3)?.to_owned(), middleware))
+    };
+    labels.iter().filter_map(read).filter(|_| !is_disabled(labels)).collect()
+}
+
+/// The names of the middlewares that a `router` uses.
+pub fn middlewares_of(router: &Router) -> BTreeSet<String> {
+    router.get("middlewares").map(|list| names_in(list)).unwrap_or_default()
+}
+
+/// Reads a list of middlewares. One of another provider keeps its suffix, so no label defines it.
+fn names_in(list: &str) -> BTreeSet<String> {
+    list.split(',').map(|name| name.trim().trim_end_matches("@docker").to_owned()).collect()
 }
 
 /// One way to satisfy a rule.
@@ -87,6 +140,13 @@ pub fn sites_in(rule: &str) -> Option<Vec<Site>> {
 struct Alternative<'r> {
     host: Option<&'r str>,
     path: &'r str,
+}
+
+impl Alternative<'_> {
+    /// Returns true if one pair of quotes holds a comma or a blank, as in `a.org, b.org`.
+    fn has_several_names(&self) -> bool {
+        self.host.is_some_and(|host| host.contains(|it: char| it == ',' || it.is_whitespace()))
+    }
 }
 
 /// A recursive descent over a rule. Each method returns `None` at a syntax error.
@@ -138,11 +198,12 @@ impl<'r> Parser<'r> {
     /// Reads a call such as ``Host(`a.org`)``. Traefik 2 takes several arguments as alternatives.
     fn matcher(&mut self) -> Option<Vec<Alternative<'r>>> {
         let (name, rest) = self.rest.split_once('(')?;
+        let name = Some(name.trim().to_ascii_lowercase()).filter(|it| MATCHERS.contains(&&**it))?;
         self.rest = rest;
         let mut found = Vec::new();
         loop {
             let argument = self.quoted()?;
-            match name.trim().to_ascii_lowercase().as_str() {
+            match name.as_str() {
                 "host" | "hostheader" => found.push(Alternative { host: Some(argument), path: "" }),
                 // In Traefik 2, braces begin a pattern.
                 "path" | "pathprefix" if !argument.contains('{') => {
@@ -208,13 +269,15 @@ mod tests {
             ("traefik.http.routers.a.rule", "Host(`a)", true),
             ("traefik.http.routers.a.rule", "Host(a)", true),
             ("traefik.http.router.a.rule", "Host(`a`)", true),
+            ("traefik.http.routers.a.rule", "Host(`a, b`)", true),
+            ("traefik.http.routers.a.rule", "Host(`a b`) || Host(`c`)", true),
+            ("traefik.http.routers.a.rule", "Host(`a`, `b`)", false),
+            ("traefik.http.routers.a.rule", "Host(`a`) && PathPrefx(`/`)", true),
+            ("traefik.http.routers.a.rule", "Hosts(`a`)", true),
+            ("traefik.http.routers.a.rule", "Host(`a`) && Header(`X`, `b, c`)", false),
         ] {
             let labels = [(label.to_owned(), rule.to_owned())].into();
-            assert_eq!(
-                has_typo(&ServiceKey::new("shop", "web"), &labels),
-                expected,
-                "{label} {rule}"
-            );
+            assert_eq!(!typos(&labels).is_empty(), expected, "{label} {rule}");
         }
     }
 

@@ -6,14 +6,17 @@
 //! the other party has stayed as it was. A party is disturbed if one of its containers has stopped or
 //! restarted, or if it changes too. That includes a change that is still to come: if one commit gives
 //! `shop` another port and the Caddyfile another upstream, neither works until both runs are through.
-//! The proxy is its own container with what that needs, and not its whole stack.
+//! The proxy is its own container with what that needs, and not its whole stack. A login in another stack
+//! is a further party.
 //!
 //! The last excuse is a proxy such as nginx, which looks the name of `web` up only when it starts.
 //! The new `web` may be good, and a rollback might only give it a third address.
 
+use super::watched::{Duty, Watched};
+use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::proxy_programs::Lookup;
+use crate::decide::proxy_programs::{self, Lookup};
 use crate::decide::sites::Reply;
 use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
@@ -22,8 +25,9 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::is_changing;
 use crate::reconcile::run::sites::others::{self, OthersInGit};
 use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, mentioned_by, rests};
-use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
+use crate::reconcile::sites::proxies::{Proxies, rests};
+use crate::state::Record;
+use crate::state::record::sites::{AnsweredSite, ContainerAddress, Login, SitesBefore};
 use crate::state::runs::running_change::RunningChange;
 
 /// The facts from which the excuses of one change are found.
@@ -38,9 +42,45 @@ pub struct Excuses<'a> {
 }
 
 impl Excuses<'_> {
+    /// Returns true if the silence of a site is excused, however long it lasts.
+    pub fn cover(&mut self, watched: &Watched) -> Result<bool, Problem> {
+        let (named, Some(before)) = (&watched.named, watched.before()) else { return Ok(false) };
+        let is_app_disturbed = match watched.duty {
+            Duty::Own(_) => self.lacks_a_server(named, before),
+            _ => self.is_disturbed(named, before)?,
+        };
+        if is_app_disturbed || self.is_proxy_disturbed(named, before)? {
+            return Ok(true);
+        }
+        for login in watched.logins.iter().filter(|it| it.key.project != named.project) {
+            if self.is_login_disturbed(login)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns true if a `login` is no part of this change, and has not stayed as it was.
+    fn is_login_disturbed(&mut self, login: &Login) -> Result<bool, Problem> {
+        if self.changed.iter().any(|key| key.project == login.key.project) {
+            return Ok(false);
+        }
+        for id in &login.containers {
+            if self.undisturbed(id)?.is_none() {
+                return Ok(true);
+            }
+        }
+        let other = self.scope.cx.config.service(&login.service);
+        let Some(other) = other.filter(|_| login.service != self.scope.name()) else {
+            return Ok(false);
+        };
+        let record = self.scope.cx.state.record(&login.service).unwrap_or_default();
+        Ok(self.changes_behind(&login.key, other, &record))
+    }
+
     /// Returns true if a compose service that may serve a site has worked before the change, and
     /// somebody has stopped it since.
-    pub fn lacks_a_server(&self, named: &StackSite, answered: &AnsweredSite) -> bool {
+    fn lacks_a_server(&self, named: &StackSite, answered: &AnsweredSite) -> bool {
         let has_stopped = |it: &Container| rests(it) && answered.containers.contains(&it.id.0);
         self.proxies
             .servers_of(named)
@@ -49,7 +89,7 @@ impl Excuses<'_> {
 
     /// Returns true if the stack of a site, which is no part of this change, has not stayed as it
     /// was, or git no longer names the site.
-    pub fn is_disturbed(
+    fn is_disturbed(
         &mut self,
         named: &StackSite,
         answered: &AnsweredSite,
@@ -77,7 +117,7 @@ impl Excuses<'_> {
     }
 
     /// Returns true if the proxy of a site is no part of this change, and has not stayed as it was.
-    pub fn is_proxy_disturbed(
+    fn is_proxy_disturbed(
         &mut self,
         named: &StackSite,
         answered: &AnsweredSite,
@@ -97,22 +137,28 @@ impl Excuses<'_> {
             return Ok(true);
         }
         let Some((other, record)) = others::owner_of(self.scope, proxy) else { return Ok(false) };
+        Ok(self.changes_behind(proxy, other, &record))
+    }
+
+    /// Returns true if a proxy or a login in `front`, or something that it needs, changes around the
+    /// time of this change. It belongs to an `other` service with this `record`.
+    fn changes_behind(&mut self, front: &ServiceKey, other: &Service, record: &Record) -> bool {
         let (name, state) = (other.name.as_str(), &self.scope.cx.state);
-        let parts = self.in_git.parts_of(self.scope, other, proxy, &self.proxies.containers);
+        let parts = self.in_git.parts_of(self.scope, other, front, &self.proxies.containers);
         // Collect the compose services whose change is to come, is under way, or is over.
         let mut changing = self.in_git.coming_changes(self.scope, other);
         let begun = RunningChange::of(state, name).filter(RunningChange::has_begun);
         changing.extend(begun.into_iter().flat_map(|change| change.changing));
         changing.extend(record.data.stopped.iter().cloned());
-        let recent = others::changed_since(state, name, &record, self.before.at);
+        let recent = others::changed_since(state, name, record, self.before.at);
         changing.extend(recent.into_iter().flat_map(|change| change.keys));
         let is_open = |key| record.attempt(key).is_some_and(|attempt| !attempt.ended);
         if parts.iter().any(|key| changing.contains(key) || is_open(key)) {
-            return Ok(true);
+            return true;
         }
         // A part has been replaced without a new release, as in a rollback.
         let mut containers = parts.iter().flat_map(|key| self.proxies.containers_of(key));
-        Ok(containers.any(|it| it.created > Some(self.before.at)))
+        containers.any(|it| it.created > Some(self.before.at))
     }
 
     /// Returns a container if it works, and has run without a break since the sites were asked.
@@ -171,4 +217,10 @@ impl Excuses<'_> {
             && !now.is_empty()
             && !now.contains(&&old.address)
     }
+}
+
+/// The lookups of the proxies that the name, the image or the arguments of a container mention.
+fn mentioned_by(container: &Inspected) -> Vec<Lookup> {
+    let texts = [&container.name, &container.image_ref].into_iter().chain(&container.arguments.0);
+    proxy_programs::mentioned_in(texts.map(String::as_str))
 }

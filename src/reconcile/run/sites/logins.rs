@@ -1,0 +1,91 @@
+//! The logins of this host's sites, as a run sees them. Changes nothing.
+//!
+//! A login belongs to the proxy: its change takes a turn, excuses an app, and is held to the sites that it
+//! guards. But a login may also shut one site out on purpose, so it goes back only if none of them
+//! answers (`verify::sites`).
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::others::{self, OthersInGit};
+use crate::config::Service;
+use crate::decide::needs::Keys;
+use crate::decide::plan::ServiceKey;
+use crate::reconcile::run::behind::behind;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::sites::logins::{Candidate, Logins};
+use crate::reconcile::sites::named::StackSite;
+use crate::stacks::model::network::sites::labels;
+use crate::stacks::model::network::traefik;
+use crate::stacks::stack::{Stack, declared};
+use crate::state::Record;
+use crate::state::record::sites::Login;
+
+/// The logins among the releases of all services. The `record` is that of the run.
+pub fn released(scope: RunScope<'_>, record: &Record) -> Logins {
+    let read = |other: &Service| scope.cx.state.record(other.name.as_str()).ok();
+    let records = Vec::from_iter(others::all(scope).filter_map(|it| Some((it, read(it)?))));
+    let mut candidates = Vec::new();
+    for (service, record) in records.iter().map(|(a, b)| (*a, b)).chain([(scope.service, record)]) {
+        let members = record.services().filter(|(_, it)| it.replicas > 0);
+        candidates
+            .extend(members.map(|(key, it)| candidate(service, key, &it.definition["service"])));
+    }
+    Logins::among(&candidates)
+}
+
+/// Selects the `logins` that are among the `changed` compose services, or need one that is.
+pub fn touched(plan: &Plan, mut logins: Keys, changed: &Keys) -> Keys {
+    logins.retain(|login| !behind(plan, [login.clone()]).is_disjoint(changed));
+    logins
+}
+
+/// Returns true if one of the `touched` compose services is a login of a site.
+pub fn guards(logins: &Logins, touched: &Keys, named: &StackSite) -> bool {
+    !touched.is_empty() && logins.of(named).into_keys().any(|key| touched.contains(key))
+}
+
+/// The logins that the target commit has for a site, if the change gives it a further middleware. The
+/// same commit may bring that login, which is then in no release yet.
+pub fn arriving(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    in_git: &mut OthersInGit,
+    named: &StackSite,
+) -> Vec<Login> {
+    let own = &plan.target.effective_stacks().list;
+    let has_more = |key: &ServiceKey| {
+        let old = record.service(key).map(|it| used_by(key, &it.definition["service"]));
+        let new = declared(own, key).map(|(_, it)| used_by(key, it));
+        !new.unwrap_or_default().is_subset(&old.unwrap_or_default())
+    };
+    if !named.servers.iter().any(has_more) {
+        return Vec::new();
+    }
+    let mut candidates = Vec::new();
+    for (service, stacks) in in_git.all_stacks(scope).into_iter().chain([(scope.service, &own[..])])
+    {
+        for model in stacks.iter().map(Stack::model) {
+            let key = |name| ServiceKey::new(model.project(), name);
+            candidates.extend(model.services().map(|(name, it)| candidate(service, key(name), it)));
+        }
+    }
+    let login = |(key, service): (&ServiceKey, &str)| Login {
+        service: service.to_owned(),
+        key: key.clone(),
+        containers: BTreeSet::new(),
+    };
+    Logins::among(&candidates).of(named).into_iter().map(login).collect()
+}
+
+fn used_by(key: &ServiceKey, definition: &Value) -> BTreeSet<String> {
+    traefik::routers(key, &labels(definition)).values().flat_map(traefik::middlewares_of).collect()
+}
+
+fn candidate<'a>(service: &'a Service, key: ServiceKey, definition: &'a Value) -> Candidate<'a> {
+    let is_contained = service.contained.is_some();
+    Candidate { service: service.name.as_str(), key, definition, is_contained }
+}
