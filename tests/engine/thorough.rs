@@ -249,9 +249,13 @@ mod self_update {
 }
 mod sites {
     mod by_file;
+    mod databases;
     mod fixes;
     pub mod host;
+    mod locks;
+    mod logins;
     mod lost;
+    mod replies;
     #[allow(dead_code, reason = "as above")]
     pub mod rounds;
     mod traefik_cases;

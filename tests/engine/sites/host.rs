@@ -74,6 +74,30 @@ pub fn with_script(name: &str, script: &str) -> Value {
     with(&app(name, 200), "/entrypoint", json!(["sh", "-c", script]))
 }
 
+/// A command that runs nginx with these `servers`.
+pub fn nginx_with(servers: &str) -> String {
+    let servers = servers.replace('$', "$$");
+    format!("echo '{servers}' >/etc/nginx/conf.d/a.conf; exec nginx -e stderr")
+}
+
+/// An app that uses these middlewares.
+pub fn behind(app: &Value, name: &str, middlewares: &str) -> Value {
+    with(app, &format!("/labels/{}", router(name, "middlewares")), middlewares)
+}
+
+/// The login `auth`, which defines the middleware `sso`. Its own page always answers. Traefik's
+/// question is answered by the nginx directives `verify`, or with 404 if its image is bad.
+pub fn login(verify: &str) -> Value {
+    let server = |verify| {
+        nginx_with(&format!(
+            "server {{ listen 8080; location / {{ return 200; }} location /verify {{ {verify} }} }}"
+        ))
+    };
+    let script = format!("if is-bad; then {}; fi; {}", server("return 404;"), server(verify));
+    let address = "/labels/traefik.http.middlewares.sso.forwardauth.address";
+    with(&with_script("auth", &script), address, "http://auth:8080/verify")
+}
+
 /// The `x-renew` of a version that is not waited for long. Its rollback has the usual time.
 pub fn impatient() -> Value {
     json!({ "verify": { "timeout": "4s" } })
@@ -295,9 +319,13 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
 
     /// Waits until `https://NAME.test` has this status.
     pub fn serves(&self, name: &str, status: u16) {
-        let url = format!("https://{name}.test/");
+        self.await_url(&format!("https://{name}.test/"), status);
+    }
+
+    /// Waits until `url` has this status.
+    pub fn await_url(&self, url: &str, status: u16) {
         wait_for(&format!("{status} from {url}"), 120, || {
-            (self.status_of(&url) == status).then_some(())
+            (self.status_of(url) == status).then_some(())
         });
     }
 

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::host::{Host, Routes, app, router, with};
+use super::host::{Host, Routes, app, behind, login, router, with};
 use crate::support::{Program, Running, needs, text};
 
 /// The `verify.timeout` of a version that is to stay. No round may take that long.
 pub const PATIENCE: Duration = Duration::from_secs(280);
 /// The key of the proxy among the stacks, and the name of its compose service.
 pub const PROXY: &str = "proxy";
+/// The app that is the login of all others, if a host has it.
+pub const LOGIN: &str = "auth";
 
 /// Who starts the runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -100,7 +102,8 @@ impl Rounds {
         self.host.sandbox.publish_program(Program::Web, &[&image]);
     }
 
-    /// Gives it one that runs, but with which Traefik loses its socket, or an app answers 500.
+    /// Gives it one that runs, but with which Traefik loses its socket, an app answers 500, or the
+    /// login lets nobody through.
     pub fn publish_bad(&self, name: &str) {
         let image = format!("{name}:{}", self.stacks[name].tag);
         self.host.sandbox.publish_bad_program(Program::Web, &image);
@@ -121,7 +124,8 @@ impl Rounds {
     /// Commits and pushes all stacks, if any has changed.
     pub fn push(&self) {
         for (name, stack) in &self.stacks {
-            let mut service = if *name == PROXY { self.proxy(stack) } else { of_app(name, stack) };
+            let mut service =
+                if *name == PROXY { self.proxy(stack) } else { self.app(name, stack) };
             service["image"] = json!(format!("IMAGES/{name}:{}", stack.tag));
             service["environment"]["MARK"] = json!(stack.mark.to_string());
             let is_external = *name != PROXY || self.network == Network::ByHand;
@@ -139,6 +143,16 @@ impl Rounds {
         if !sandbox.git(&sandbox.root().join("author"), &["status", "--porcelain"]).is_empty() {
             self.host.push();
         }
+    }
+
+    fn app(&self, name: &str, stack: &Stack) -> Value {
+        let script = "if is-bad; then export STATUS=500; fi; exec web";
+        let app = match with(&app(name, 200), "/entrypoint", json!(["sh", "-c", script])) {
+            _ if name == LOGIN => login("return 200;"),
+            app if self.stacks.contains_key(LOGIN) => behind(&app, name, "sso@docker"),
+            app => app,
+        };
+        with(&app, &format!("/labels/{}", router(name, "entrypoints")), &*stack.entrypoint)
     }
 
     fn proxy(&self, stack: &Stack) -> Value {
@@ -194,11 +208,4 @@ impl Rounds {
         names.dedup();
         names
     }
-}
-
-fn of_app(name: &str, stack: &Stack) -> Value {
-    let label = format!("/labels/{}", router(name, "entrypoints"));
-    let script = "if is-bad; then export STATUS=500; fi; exec web";
-    let app = with(&app(name, 200), &label, &*stack.entrypoint);
-    with(&app, "/entrypoint", json!(["sh", "-c", script]))
 }

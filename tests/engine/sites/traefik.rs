@@ -52,20 +52,26 @@ fn a_site_may_get_a_login_or_another_name_or_go() {
     let mut guarded =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "middlewares")), "login");
     guarded["labels"]["traefik.http.middlewares.login.basicauth.users"] = json!("ada:{SHA}x");
-    assert_eq!(host.keeps("shop", &guarded, &Value::Null), "[]");
+    host.keeps("shop", &guarded, &json!({ "verify": { "soak": "10s" } }));
+    host.has_told("the reply of shop.test has changed (before: status 200; now: status 401)");
     host.serves("shop", 401);
+    host.sandbox.renew(["doctor"]).shows(&["may be unchecked", "a path that needs no login"]);
 
     // The new name is that of an API, which has nothing at `/`.
     let api =
         with(&app("shop", 404), &format!("/labels/{}", router("shop", "rule")), "Host(`api.test`)");
     host.keeps("shop", &api, &Value::Null);
     host.has_told("api.test does not answer");
+    host.has_told("the site shop.test was removed");
     host.keeps("shop", &with(&api, "/environment/RELEASE", "2"), &Value::Null);
 
     host.keeps("shop", &app("shop", 200), &Value::Null);
     host.serves("shop", 200);
     let disabled = with(&app("shop", 200), "/labels/traefik.enable", "false");
-    assert_eq!(host.keeps("shop", &disabled, &Value::Null), "[]");
+    assert_eq!(
+        host.keeps("shop", &disabled, &Value::Null),
+        r#"["the site shop.test was removed"]"#
+    );
 }
 
 #[test]

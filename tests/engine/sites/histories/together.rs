@@ -1,18 +1,17 @@
 //! Random rounds in which Traefik and two apps change together, under the daemon and under `sync`.
 //! Real requests are the judge: once all is quiet, no site is dead under green, and no good round
-//! was undone or has waited out a timeout.
+//! was undone or has waited out a timeout. With an even seed, the apps have a login in a stack of its own.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::crossings::search::seeds;
-use crate::sites::rounds::{Network, PATIENCE, PROXY, Rounds, Runner, doomed};
+use crate::sites::rounds::{LOGIN, Network, PATIENCE, PROXY, Rounds, Runner, doomed};
 use crate::support::Random;
 
 /// One sorts before the proxy, and one after it.
 const APPS: [&str; 2] = ["blog", "shop"];
-const ALL: [&str; 3] = [APPS[0], PROXY, APPS[1]];
 const N_ROUNDS: u16 = 2;
 
 #[derive(Clone, Copy, Debug)]
@@ -43,13 +42,14 @@ enum Fix {
     Wrong,
 }
 
-fn draw(random: &mut Random, network: Network) -> Round {
+/// Draws a round for `all` stacks.
+fn draw(random: &mut Random, network: Network, all: &[&'static str]) -> Round {
     use Delivery::*;
-    let (app, any, fix) = (random.of(&APPS), random.of(&ALL), random.of(&[Fix::Right, Fix::Wrong]));
+    let (app, any, fix) = (random.of(&APPS), random.of(all), random.of(&[Fix::Right, Fix::Wrong]));
     let delivery = random.of(&[OneCommit, Commits, MovedTags]);
     let rounds = [
         Round::Images(delivery, None),
-        Round::Images(delivery, Some(PROXY)),
+        Round::Images(delivery, Some(if any == LOGIN { LOGIN } else { PROXY })),
         Round::Images(delivery, Some(app)),
         Round::Entrypoint,
         Round::BadBesideMore(any),
@@ -58,7 +58,10 @@ fn draw(random: &mut Random, network: Network) -> Round {
         // The network of a project cannot go while the apps are in it.
         if network == Network::ByHand { Round::MoveProxy(fix) } else { Round::Entrypoint },
     ];
-    random.of(&rounds)
+    match random.of(&rounds) {
+        Round::Entrypoint if any == LOGIN => Round::Images(delivery, Some(LOGIN)),
+        round => round,
+    }
 }
 
 struct History {
@@ -69,6 +72,10 @@ struct History {
 }
 
 impl History {
+    fn all(&self) -> Vec<&'static str> {
+        self.rounds.stacks.keys().copied().collect()
+    }
+
     fn next(&mut self) -> u16 {
         self.number += 1;
         self.number
@@ -110,7 +117,7 @@ impl History {
     /// Gives all stacks a good image and the right routes.
     fn repair(&mut self) {
         let (tag, entrypoint) = (self.next(), self.rounds.stacks[PROXY].entrypoint.clone());
-        for name in ALL {
+        for name in self.all() {
             let stack = self.rounds.stack(name);
             (stack.tag, stack.entrypoint, stack.settings) = (tag, entrypoint.clone(), Value::Null);
             self.rounds.publish_good(name);
@@ -122,12 +129,13 @@ impl History {
     }
 
     fn update_images(&mut self, delivery: Delivery, bad: Option<&str>) -> bool {
-        let (tag, before) = (self.next(), ALL.map(|name| self.rounds.image_of(name)));
+        let tag = self.next();
+        let before = Vec::from_iter(self.all().iter().map(|name| self.rounds.image_of(name)));
         if let Some(bad) = bad {
             self.rounds.stack(bad).settings = doomed();
             self.rounds.push();
         }
-        for name in ALL {
+        for name in self.all() {
             if delivery != Delivery::MovedTags {
                 self.rounds.stack(name).tag = tag;
             }
@@ -141,7 +149,7 @@ impl History {
         }
         self.deploy_with_kill();
         self.judge_colours();
-        for (name, before) in ALL.into_iter().zip(before) {
+        for (name, before) in self.all().into_iter().zip(before) {
             let (is_old, messages) =
                 (self.rounds.image_of(name) == before, self.rounds.host.messages());
             assert_eq!(is_old, bad == Some(name), "{name} has its old image: {messages:#?}");
@@ -151,14 +159,16 @@ impl History {
 
     fn rename_entrypoint(&mut self) -> bool {
         let entrypoint = format!("secure{}", self.next());
-        ALL.iter().for_each(|name| self.rounds.stack(name).entrypoint.clone_from(&entrypoint));
+        self.all()
+            .iter()
+            .for_each(|name| self.rounds.stack(name).entrypoint.clone_from(&entrypoint));
         self.deploy_with_kill();
         true
     }
 
     fn change_more(&mut self, bad: &str) -> bool {
         let number = self.next();
-        for name in ALL {
+        for name in self.all() {
             let stack = self.rounds.stack(name);
             (stack.mark, stack.settings) = (number, doomed());
         }
@@ -206,7 +216,7 @@ impl History {
         if fix == Fix::Wrong {
             self.rounds.stack(PROXY).tag = number;
             self.rounds.publish_bad(PROXY);
-            APPS.iter().for_each(|name| self.rounds.stack(name).settings = doomed());
+            self.rounds.apps().iter().for_each(|name| self.rounds.stack(name).settings = doomed());
         }
         self.rounds.deploy();
         fix == Fix::Right
@@ -231,10 +241,12 @@ fn live(seed: u64) {
     let mut random = Random(seed);
     let runner = random.of(&[Runner::Sync, Runner::Daemon]);
     let network = random.of(&[Network::ByHand, Network::ByProxy]);
-    let Some(rounds) = Rounds::open(&APPS, runner, network) else { return };
+    let apps = [&APPS[..], if seed.is_multiple_of(2) { &[LOGIN] } else { &[] }].concat();
+    let Some(rounds) = Rounds::open(&apps, runner, network) else { return };
     let mut history = History { rounds, random, number: 1 };
     for _ in 0..N_ROUNDS {
-        let round = draw(&mut history.random, network);
+        let all = history.all();
+        let round = draw(&mut history.random, network, &all);
         eprintln!("seed {seed}: {round:?} under {runner:?}, network {network:?}");
         history.live(round);
     }
@@ -244,4 +256,12 @@ fn live(seed: u64) {
 #[test]
 fn no_site_is_dead_under_green() {
     seeds(&[5]).into_iter().for_each(live);
+}
+
+#[test]
+fn a_bad_login_goes_back_alone_among_new_images() {
+    let apps = [&APPS[..], &[LOGIN]].concat();
+    let Some(rounds) = Rounds::open(&apps, Runner::Sync, Network::ByHand) else { return };
+    let mut history = History { rounds, random: Random(1), number: 1 };
+    history.live(Round::Images(Delivery::OneCommit, Some(LOGIN)));
 }
