@@ -49,7 +49,9 @@ use super::images::old_images;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::sites;
+use super::snapshots::snapshot_need;
 use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
+use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks::Way;
 use crate::reconcile::apply::outgoing::restore_names;
@@ -79,6 +81,30 @@ pub fn ask_sites(
         return Ok(());
     }
     sites::ask_before(scope, plan, record, &blocked::expected(scope, plan, &applied.tried)?)
+}
+
+/// Prepares to stop containers ahead of the `actions`. Notes how healthy they are, and whether
+/// `health.local_url` and the sites answer, because the change is judged against the time before the
+/// first such stop.
+fn before_early_stop(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    mut actions: Vec<Action>,
+    stopping: &[Container],
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+) -> Result<(), Problem> {
+    if applied.stopped.is_empty() {
+        plan.gate(scope).listen_before()?;
+        sites::ask_before(scope, plan, record, &actions)?;
+        evidence::collect_from_leaving(scope, plan, &actions, applied);
+        applied.remember_addresses(&plan.observation, &actions);
+        // The containers that stop have to start again, and these starts are judged like other actions.
+        snapshot_need::restarts(&mut actions, stopping);
+        applied.initial_state = plan.initial_state(scope, record, &actions)?;
+    }
+    applied.stopped.extend_from_slice(stopping);
+    Ok(())
 }
 
 /// Notes before a change whether `health.local_url` answers, and begins to watch the engine. A URL

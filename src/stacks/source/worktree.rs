@@ -13,6 +13,7 @@
 //! files (tracked, but changed in a writable mount) and *formerly tracked* ones (taken out of git).
 //! Such a file is *contested* if the target has other content for it.
 
+mod going_back;
 mod local_work;
 mod untracking;
 
@@ -22,7 +23,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::clean_tree;
-use super::formerly_tracked::FormerlyTracked;
 use super::path_owners::{FailedFile, Ownership, covers, overlaps};
 use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
@@ -31,8 +31,7 @@ use super::unmoved::Unmoved;
 use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
-use crate::problem::{Cause, Owner, Problem};
-use crate::state::repository::torn_files;
+use crate::problem::{Owner, Problem};
 use crate::state::{Record, StateDir};
 use crate::sys::disk::lock::Lock;
 
@@ -329,83 +328,6 @@ impl<'a> Worktree<'a> {
         self.ownership.borrow().uses(service.name.as_str(), &change.path)
             && moving.includes(&change.path)
             && !change.cannot_move()
-    }
-
-    /// Restores `paths` from an earlier `commit`, for a rollback. A path that another service uses
-    /// stays, unless it was part of this service's failed change or a power cut has torn (damaged)
-    /// it. Formerly tracked files stay too, as do written files that the service may not replace.
-    /// Fails like [`Worktree::follow_branch`], or if the commit is gone.
-    pub fn move_back(
-        &self,
-        service: &Service,
-        paths: &BTreeSet<String>,
-        commit: &str,
-        check: MoveCheck,
-    ) -> Result<(), Problem> {
-        let Some(repository) = &self.repository else { return Ok(()) };
-        let (name, id) = (service.name.as_str(), short(commit));
-        let Some(target) = self.git.commit(commit)? else {
-            return Err(Problem::setup(
-                Cause::CommitGone,
-                format!("the files of {name} cannot go back: commit {id} is not here"),
-                "the containers stay as they are; push a good commit, or restore the files by hand",
-            ));
-        };
-        self.recover_checkout()?;
-        let list = || git::worktree::differences::list(self.git, &target);
-        // Git can fail on a file that another run is just replacing, so retry under the lock.
-        let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
-        // Read the list anew: a later pass may have untracked more files while this run waited.
-        let formerly_tracked = FormerlyTracked::stored(self.state);
-        let Differences { moves, kept } =
-            self.diff().sort(&target, Arc::new(formerly_tracked.adjust(self.git, changes)))?;
-        let changes = self.diff().with_consents(name, moves);
-        let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
-        let mut moving = Vec::new();
-        for change in changes.iter() {
-            // Restoring a shared path changes it for other services too, so that needs a reason.
-            let may_restore = ownership.others(name, &change.path).is_empty()
-                || ownership.has_failed_with(name, &change.path)
-                || torn.iter().any(|file| file.path == change.path && file.is_in(self.git.top()));
-            // renew.json always follows the branch. Skip a path that differs only in the index.
-            if may_restore
-                && !self.diff().is_config(change)
-                && change.changes_file()
-                && !change.is_formerly_tracked
-                && change.written.is_none()
-                && overlaps(paths, &change.path)
-            {
-                moving.push(change);
-            }
-        }
-        // A formerly tracked file that the old commit lacks is untracked again, not deleted.
-        let (tracked_again, moving): (Vec<&Move>, Vec<&Move>) =
-            moving.into_iter().partition(|change| {
-                change.to.is_none() && formerly_tracked.paths.contains(&change.path)
-            });
-        self.untrack_again(service, &tracked_again, check)?;
-        if moving.is_empty() {
-            return Ok(());
-        }
-        let lock = repository.lock()?;
-        check(self, &target, &moving)?;
-        let (from, save_as, count) = (&self.position(), &self.save_as(), moving.len());
-        let staying = changes.iter().chain(kept.iter()).filter(|it| it.written.is_some()).collect();
-        let moves = Moves { from, target: &target, moving, staying, save_as };
-        self.diff().forget();
-        let saved =
-            repository.with_repair(&lock, |git| git::worktree::checkout::go_back(git, &moves))?;
-        self.report_saved_work(
-            &lock,
-            git::worktree::saved::with_submodules(self.git, saved, save_as),
-            None,
-        );
-        let files = if count == 1 { "file" } else { "files" };
-        log::info!("restored {count} {files} from commit {id}; git shows that as a local edit");
-        // `go_back` does not correct git's index. A move to the target with no files does that.
-        let remaining = self.diff().get()?;
-        self.move_tree(self.git, &[], &Vec::from_iter(remaining.all()))?;
-        Ok(())
     }
 
     /// Cleans up after a checkout that a crash has interrupted. Taking the lock does that work.

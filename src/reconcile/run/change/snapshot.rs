@@ -9,7 +9,7 @@
 
 use chrono::{DateTime, Utc};
 
-use super::{evidence, restarts};
+use super::restarts;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
@@ -24,9 +24,8 @@ use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::sites;
 use crate::reconcile::run::snapshots::snapshot_need::{
-    SnapshotPlan, due, restarts, running_job, scanner, without_snapshot,
+    SnapshotPlan, due, running_job, scanner, without_snapshot,
 };
 use crate::reconcile::run::snapshots::{data_record, forecast};
 use crate::reconcile::snapshots::copy::Copying;
@@ -204,25 +203,17 @@ fn entries(
     Ok(copies)
 }
 
-/// Stops the clients and owners. First notes how healthy they are and whether `health.local_url`
-/// and the sites answer, because the change is judged against the time before this stop.
+/// Stops the clients and owners.
 fn stop(
     scope: RunScope<'_>,
     plan: &Plan,
-    (snapshot, mut actions): (&SnapshotPlan, Vec<Action>),
+    (snapshot, actions): (&SnapshotPlan, Vec<Action>),
     record: &mut LockedRecord<'_>,
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let (clients, SnapshotPlan { ties, stopping, .. }) = (scope.cx.clients, snapshot);
-    plan.gate(scope).listen_before()?;
-    sites::ask_before(scope, plan, record, &actions)?;
-    evidence::collect_from_leaving(scope, plan, &actions, applied);
-    applied.remember_addresses(&plan.observation, &actions);
-    // The containers that stop have to start again, and these starts are judged like other actions.
-    restarts(&mut actions, stopping);
-    applied.initial_state = plan.initial_state(scope, record, &actions)?;
-    applied.stopped.clone_from(stopping);
+    super::before_early_stop(scope, plan, actions, stopping, record, applied)?;
     applied.stopped_for_data = Some((ties.clone(), stopping.clone()));
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
