@@ -9,10 +9,19 @@ use crate::init::entry::{DraftService, OBSERVE};
 use crate::text::yaml::Yaml;
 
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
-const CONSOLES: &[&str] =
-    &["portainer", "portainer-ce", "portainer-ee", "komodo", "komodo-core", "dockge", "dockhand"];
+const CONSOLES: &[&str] = &[
+    "portainer",
+    "portainer-ce",
+    "portainer-ee",
+    "komodo",
+    "komodo-core",
+    "dockge",
+    "dockhand",
+    "arcane",
+];
 /// The images through which such a tool reaches other hosts.
-const AGENTS: &[&str] = &["portainer/agent", "komodo-periphery", "/periphery", "/hawser"];
+const AGENTS: &[&str] =
+    &["portainer/agent", "komodo-periphery", "/periphery", "/hawser", "/arcane-headless"];
 /// Parts of the names of containers that only serve such a tool.
 const HELPERS: &[&str] = &["socket-proxy", "socketproxy", "apprise"];
 /// The words that follow `GIT` in the variable which tells a tool what to deploy.

@@ -84,7 +84,7 @@ fn copy_sha256(
 
 /// What a container shows of a file that compose copies into it.
 enum Finding {
-    /// Compose has copied this. No file counts as empty content.
+    /// Compose has copied this. No file, or a folder, counts as empty content.
     Content(Vec<u8>),
     /// Compose 5 copies at the start, which is yet to come.
     NotYet,
@@ -93,6 +93,10 @@ enum Finding {
 }
 
 fn read(clients: &Clients<'_>, container: &Container, path: &str) -> Result<Finding, Problem> {
+    // For an empty content, compose 5.5.1 mounts the project's folder in the place of the file.
+    if container.mounts.iter().any(|mount| clean(&mount.destination) == path) {
+        return Ok(Finding::Content(Vec::new()));
+    }
     // The engine sets up all mounts in order to read a file, and would create a folder in the place
     // of a source that is gone.
     let mut binds = container.mounts.iter().filter(|mount| mount.kind == "bind");

@@ -28,6 +28,7 @@ use crate::config::value::choice::OnFailure;
 use crate::decide::needs::{Edge, Graph, Keys};
 use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
 use crate::decide::rollback::ChangedServices;
+use crate::decide::snapshots::databases::is_database;
 use crate::decide::version::{VersionChange, name_and_tag};
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
@@ -334,9 +335,14 @@ impl Versions<'_> {
 
 /// Returns true for the name of a variable such as `DB_HOST` or `DATABASE_URL`.
 fn is_database_address(variable: &str) -> bool {
-    let has = |words: &[&str]| words.iter().any(|word| variable.to_uppercase().contains(word));
+    const ADDRESSES: [&str; 4] = ["HOST", "URL", "URI", "DSN"];
+    let variable = variable.to_uppercase();
+    let has = |words: &[&str]| words.iter().any(|word| variable.contains(word));
+    // The kind has to be a word of its own, as it is in `DBHOST` and is not in `FEEDBACK_URL`.
+    let rest = ADDRESSES.iter().fold(variable.clone(), |rest, word| rest.replace(word, "_"));
     has(&["DB", "DATABASE", "DATASOURCE", "SQL", "POSTGRES", "PG", "MONGO"])
-        && has(&["HOST", "URL", "URI", "DSN"])
+        && has(&ADDRESSES)
+        && is_database(&rest)
 }
 
 /// The *claims* of a `definition`, which two containers cannot hold at once: its published ports,
@@ -350,4 +356,20 @@ pub fn claims(definition: &Value) -> BTreeSet<&str> {
         .chain([&definition["container_name"]])
         .filter_map(Value::as_str)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_database_is_named_by_a_word_of_its_own() {
+        for variable in "PGHOST DBHOST MYSQL_HOST MARIADB_HOST MONGODB_URI DATABASE_URL dbUrl \
+                         SPRING_DATASOURCE_URL POSTGRESQL_HOSTNAME N8N_DB_POSTGRESDB_HOST"
+            .split_whitespace()
+        {
+            assert!(super::is_database_address(variable), "{variable}");
+        }
+        for variable in ["FEEDBACK_URL", "SANDBOX_HOST", "UPGRADE_URL", "TMDB_URL", "DB_USER"] {
+            assert!(!super::is_database_address(variable), "{variable}");
+        }
+    }
 }

@@ -33,6 +33,8 @@ fn copy_of(original: &Value, command: &[String]) -> Value {
     let (config, mut host) = (&original["Config"], original["HostConfig"].clone());
     host["RestartPolicy"] = json!({ "Name": "unless-stopped" });
     host["PortBindings"] = json!({});
+    // Podman reports 0 for a container without a limit, and crun refuses that under cgroup v2.
+    host["MemorySwappiness"] = Value::Null;
     host["Mounts"] = mounts_of(original).into();
     json!({
         "Image": original["Image"],
@@ -94,7 +96,7 @@ mod tests {
             "Config": { "Image": "renew", "Env": ["TZ=UTC"], "User": "7", "WorkingDir": "/srv",
                 "Labels": { "com.docker.compose.project": "own", "traefik.enable": "true" } },
             "HostConfig": { "CapAdd": ["SYS_PTRACE"], "Privileged": false, "Binds": ["named:/named:rw"],
-                "RestartPolicy": { "Name": "always" }, "Mounts": [{ "Type": "volume", "Target": "/cache" }] },
+                "MemorySwappiness": 0, "RestartPolicy": { "Name": "always" }, "Mounts": [{ "Type": "volume", "Target": "/cache" }] },
             "Mounts": [
                 { "Type": "volume", "Name": "named", "Destination": "/named", "RW": true },
                 { "Type": "volume", "Name": "0f", "Destination": "/cache", "RW": false },
@@ -103,7 +105,7 @@ mod tests {
         let copy = super::copy_of(&original, &["renew".to_owned()]);
         let host = json!({
             "CapAdd": ["SYS_PTRACE"], "Privileged": false, "Binds": ["named:/named:rw"],
-            "RestartPolicy": { "Name": "unless-stopped" }, "PortBindings": {},
+            "RestartPolicy": { "Name": "unless-stopped" }, "PortBindings": {}, "MemorySwappiness": null,
             "Mounts": [{ "Type": "volume", "Source": "0f", "Target": "/cache", "ReadOnly": true }],
         });
         assert_eq!((&copy["Image"], &copy["User"]), (&json!("sha256:aa"), &json!("7")));
