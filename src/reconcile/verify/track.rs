@@ -42,6 +42,8 @@ use crate::sys::process::processes;
 
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
+/// The number of health checks that the engine remembers.
+const PROBES_KEPT: usize = 5;
 
 /// What the earlier polls have shown of one container. A `Duration` that stands for a moment is a
 /// reading of the monotonic clock.
@@ -57,6 +59,7 @@ pub(super) struct Track {
     steady_from: Duration,
     /// True if it has been good in its present run.
     was_well: bool,
+    first_health: FirstHealth,
     /// True if the last poll found it ended.
     had_ended: bool,
     /// The first poll at which the process of its present run was gone.
@@ -95,6 +98,15 @@ enum PlannedExit {
     BeforeAnyGood,
 }
 
+/// How far a container has come towards its first passed health check, over all its runs.
+#[derive(Clone, Copy, PartialEq)]
+enum FirstHealth {
+    Awaited,
+    /// It has been unhealthy. A restart for that, as by autoheal, makes it "starting" again.
+    Overdue,
+    Passed,
+}
+
 impl Track {
     /// Begins a track with the first inspection of a container.
     pub fn new(
@@ -119,6 +131,7 @@ impl Track {
             started_at: seen.started_at,
             steady_from: clients.clock.monotonic() + if was_well { Duration::ZERO } else { STEADY },
             was_well,
+            first_health: if was_well { FirstHealth::Passed } else { FirstHealth::Awaited },
             had_ended: false,
             gone_since: None,
             restarts: forgiven,
@@ -165,6 +178,7 @@ impl Track {
             self.crashed_after =
                 seen.finished_at.map(|ended| ended - self.start_of_judged_run(seen));
         }
+        self.note_health(seen);
         // A new run has begun, in which the container has to prove itself again.
         if std::mem::replace(&mut self.started_at, seen.started_at) != seen.started_at {
             (self.steady_from, self.was_well) = (now + STEADY, false);
@@ -255,6 +269,25 @@ impl Track {
         let Some((life, started)) = self.crashed_after.zip(seen.started_at) else { return false };
         matches!(sign, Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_))
             && now - started <= recovery(life).max(DELAY_RESET)
+    }
+
+    /// Updates `first_health`. The unhealthy moment may fall between two polls, but the engine keeps its
+    /// last checks across a restart.
+    fn note_health(&mut self, seen: &Inspected) {
+        let missed = || {
+            let (check, (began, ended)) =
+                seen.healthcheck.as_ref().zip(self.started_at.zip(seen.started_at))?;
+            let counted = (began + check.start_period)..ended;
+            let n_failed = seen.probes.iter().filter(|it| counted.contains(&it.start)).count();
+            Some(n_failed >= (check.retries.max(1) as usize).min(PROBES_KEPT))
+        };
+        if seen.has_passed_probe || seen.is_healthy() {
+            self.first_health = FirstHealth::Passed;
+        } else if self.first_health == FirstHealth::Awaited
+            && (seen.state == State::Running && seen.is_unhealthy() || missed() == Some(true))
+        {
+            self.first_health = FirstHealth::Overdue;
+        }
     }
 
     /// Forgives a new restart if it follows a planned exit. A container that is watched because it
@@ -354,6 +387,9 @@ impl Track {
                 Some(_) => Sign::Starting,
                 None => Sign::Well,
             },
+            (_, Some(HealthStatus::Starting)) if self.first_health == FirstHealth::Overdue => {
+                Sign::NotYetHealthy
+            }
             (_, Some(HealthStatus::Starting | HealthStatus::Unknown(_))) => Sign::Starting,
             (_, Some(HealthStatus::Unhealthy)) if self.was_well => Sign::TurnedUnhealthy,
             (_, Some(HealthStatus::Unhealthy)) => Sign::NotYetHealthy,

@@ -280,9 +280,12 @@ impl Review<'_> {
                 (Sign::Restarted { times, unexcused }, Cause::Restarting, message)
             } else if is_unhealthy {
                 // A container that has started again since the change, or was never verified, gets
-                // `verify.timeout` to become healthy.
+                // `verify.timeout` to become healthy. A restart does not renew the time of one that
+                // has never been healthy.
                 let is_unproven = started > self.times.changed || self.probation.unverified;
-                let is_early = is_unproven && now - started < self.times.timeout;
+                let was_healthy = !self.probation.unverified || seen.has_passed_probe;
+                let began = if was_healthy { started } else { started.min(self.times.changed) };
+                let is_early = is_unproven && now - began < self.times.timeout;
                 let sign = if is_early { Sign::NotYetHealthy } else { Sign::TurnedUnhealthy };
                 (sign, Cause::Unhealthy, format!("{name} became unhealthy soon after its change"))
             } else if has_exited {
