@@ -11,6 +11,7 @@ use crate::docker::engine::Container;
 use crate::docker::swarm;
 use crate::problem::{Cause, Problem, SET_VARIABLES};
 use crate::reconcile::{Gap, ServiceFacts, StackFacts};
+use crate::stacks::stack::encrypted_env;
 use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 
@@ -56,6 +57,9 @@ fn of_service(
     findings.extend(facts.snapshot_obstacles.iter().map(|it| Finding::fail("data", it.clone())));
     findings.extend(facts.covers.iter().map(super::snapshots::of_cover));
     findings.extend(facts.references.iter().map(|it| Finding::warn("stack", it.clone())));
+    let service = host.config.service(name);
+    let unread = service.iter().flat_map(|it| encrypted_env::unread(it, &host.config.repo.dir));
+    findings.extend(unread.map(|it| Finding::warn("stack", it)));
     findings.extend(facts.extra_networks.iter().map(|it| Finding::warn("stack", it.clone())));
     findings.extend(facts.broken_checks.iter().map(|it| Finding::warn("verify", it.clone())));
     findings.extend(facts.gaps.iter().map(|(gap, names)| of_gap(*gap, &names.join(", "))));

@@ -36,6 +36,7 @@ pub(crate) use guess::guess_stacks;
 pub(crate) use orphans::configure as configure_orphans;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;
+pub(crate) use sops::note_unread as note_unread_secrets;
 
 use crate::clients::Clients;
 use crate::config::tree_top;

@@ -8,6 +8,7 @@ use super::discover::tree::{Tree, folder_of, is_called, listed, name_of};
 use super::draft::Draft;
 use crate::problem::Problem;
 use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
+use crate::stacks::stack::encrypted_env;
 use crate::sys::container;
 use crate::sys::disk::path::{is_yaml, normal};
 
@@ -89,6 +90,16 @@ pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
         ));
     }
     !is_needed
+}
+
+/// Notes the encrypted env files of a complete draft whose values would reach no container.
+///
+/// # Errors
+/// Fails if the draft is invalid.
+pub(crate) fn note_unread(draft: &mut Draft) -> Result<(), Problem> {
+    let config = draft.load()?.config;
+    draft.note_all(config.here().flat_map(|it| encrypted_env::unread(it, &config.repo.dir)));
+    Ok(())
 }
 
 /// Returns true for an env file that has the marks of sops.

@@ -9,7 +9,7 @@ use super::draft::Draft;
 use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
 use crate::config::value::path::FOLDER;
-use crate::problem::foreign::decrypt::is_locked;
+use crate::problem::foreign::decrypt::{is_locked, is_vault};
 use crate::sys::disk::path::is_yaml;
 use crate::text::dotenv::assignments;
 
@@ -27,6 +27,14 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         draft.notes.push(format!(
             "locked by git-crypt: {}. Run `git-crypt unlock` in the clone before the first sync",
             sops::some_of(&locked)
+        ));
+    }
+    let vaults = Vec::from_iter(candidates.iter().copied().filter(|it| is_vault(&tree.text(it))));
+    if !vaults.is_empty() {
+        draft.notes.push(format!(
+            "encrypted with ansible-vault: {}. Compose cannot read that: encrypt such a file with sops, \
+             or let env_command print it",
+            sops::some_of(&vaults)
         ));
     }
     let is_open =

@@ -81,10 +81,17 @@ pub(crate) fn is_locked(text: &str) -> bool {
     text.strip_prefix('\0').is_some_and(|rest| rest.starts_with(GIT_CRYPT))
 }
 
+/// The beginning of a file of ansible-vault.
+const VAULT: &str = "$ANSIBLE_VAULT";
+
+/// Returns true for such a file.
+pub(crate) fn is_vault(text: &str) -> bool {
+    text.starts_with(VAULT)
+}
+
 /// Returns true for a file that age, git-crypt, gpg, transcrypt or ansible-vault has encrypted as a whole.
 pub(crate) fn is_opaque(text: &str) -> bool {
-    let marks =
-        ["age-encryption.org/", "-----BEGIN AGE", "-----BEGIN PGP", "U2FsdGVk", "$ANSIBLE_VAULT"];
+    let marks = ["age-encryption.org/", "-----BEGIN AGE", "-----BEGIN PGP", "U2FsdGVk", VAULT];
     is_locked(text) || marks.iter().any(|mark| text.starts_with(mark))
 }
 

@@ -96,6 +96,13 @@ impl<'a> DryRun<'a> {
         }));
         let settings = DeclaredSettings::read(service, &declarations, Record::default);
         let found = &mut self.found;
+        for Declaration { file, .. } in &declarations {
+            let folder = &self.here.join(file).with_file_name("");
+            let Some(vault) = self.copy.vault_in(folder) else { continue };
+            let advice = "encrypt it with sops, or let env_command print it";
+            let warning = Diagnostic::of_file(file, ValueError::new(vault, advice));
+            found.warnings.push(warning.because(&Cause::EncryptedValue));
+        }
         found.warnings.extend(settings.warnings.into_iter().map(|it| it.because(&Cause::NoEffect)));
         for error in settings.errors {
             let is_doubtful = stacks.iter().any(|it| it.may_have_made_up(&error));

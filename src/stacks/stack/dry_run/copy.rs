@@ -13,6 +13,7 @@ use crate::git::objects::tracked;
 use crate::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
 use crate::problem::{Cause, Problem};
 use crate::stacks::resolve::env_file::BYTES_MAX;
+use crate::stacks::stack::encrypted_env;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::{read_bounded, real};
 use crate::sys::disk::path::is_yaml;
@@ -103,6 +104,12 @@ impl<'a> CloneCopy<'a> {
         // A folder that git lists and the copy lacks is such a submodule.
         let is_absent = |it: &Path| self.files.contains(it) && !self.root.join(it).exists();
         file.ancestors().skip(1).any(is_absent) || tracked::is_ignored(self.git, file)
+    }
+
+    /// Names an env file of ansible-vault in the original of a `folder`. The copy has it empty.
+    pub fn vault_in(&self, folder: &Path) -> Option<String> {
+        let top = self.git.top();
+        encrypted_env::vault_in(&top.join(folder.strip_prefix(&self.root).ok()?), top)
     }
 
     /// Makes the paths in a text relative to the top of the clone.

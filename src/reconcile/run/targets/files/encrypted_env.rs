@@ -4,7 +4,7 @@
 
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::encrypted_env::encrypted_env_in;
+use crate::stacks::stack::encrypted_env::{encrypted_env_in, vault_in};
 
 /// Adds the file to the message of a problem that variables may cause.
 pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
@@ -13,7 +13,9 @@ pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {
     }
     let dir = &scope.cx.config.repo.dir;
     let mut folders = scope.service.stacks.iter().filter_map(|it| it.first()?.parent());
-    if let Some(hint) = folders.find_map(|it| encrypted_env_in(&dir.join(it), dir, scope.service)) {
+    let hint_for =
+        |it| encrypted_env_in(&dir.join(it), dir, scope.service).or(vault_in(&dir.join(it), dir));
+    if let Some(hint) = folders.find_map(hint_for) {
         problem.message.push_str(&format!("; {hint}"));
     }
     problem
