@@ -83,6 +83,15 @@ pub(super) static SITES: ConfigField = field(
 )
 .commit_may(Set);
 
+/// The fourth.
+pub(super) static GIT_WINS: ConfigField = field(
+    "services[].git_wins",
+    FieldType::List(&FieldType::Text),
+    Preset::Nothing,
+    "tracked files that a container writes, and that are configuration and no data: a commit replaces them without a consent, and a rollback brings the host's content back",
+)
+.commit_may(Set);
+
 const fn field(
     path: &'static str,
     kind: FieldType,

@@ -1,6 +1,7 @@
 //! `x-renew`: the settings that a stack has in its compose file. They have the keys and the parser of
 //! renew.json, and the field table says which of them a commit may have.
 
+mod git_wins;
 mod ids;
 mod keys;
 mod origins;
@@ -12,9 +13,10 @@ mod tests;
 use std::path::Path;
 
 pub(crate) use crate::decide::settings::Block;
+pub(crate) use git_wins::listed_files;
 pub(crate) use ids::ID_CHARS;
 pub(super) use keys::allowed;
-pub(crate) use keys::{IdList, KEY, SITES};
+pub(crate) use keys::{GIT_WINS, IdList, KEY, SITES};
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
 pub(crate) use sites::listed_sites;
@@ -41,6 +43,7 @@ impl Block {
                     ids::check(&root, list, &mut sink);
                 }
                 sites::check(&root, &mut sink);
+                git_wins::check(&root, &mut sink);
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

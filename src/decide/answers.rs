@@ -169,8 +169,9 @@ impl WaitsFor {
         use Why::*;
         Some(match why {
             Hold(_) => WaitsFor::Follow,
+            Repaired => WaitsFor::Image,
             Approval(_) => WaitsFor::Approval,
-            Rename(_) => WaitsFor::Accept,
+            Rename(_) | EmptyHeir(_) => WaitsFor::Accept,
             Window(_) => WaitsFor::Window,
             Pause => WaitsFor::Pause,
             LeaseSlot => WaitsFor::Peers,

@@ -253,7 +253,7 @@ fn effect_of(why: &Why) -> EffectiveVersion {
         }
         Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
         | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | NeededBy(_)
-        | Dependency(_) | StartOutage(_) => EffectiveVersion::Stays,
+        | Dependency(_) | StartOutage(_) | EmptyHeir(_) | Repaired => EffectiveVersion::Stays,
         MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
         Age | Pull => EffectiveVersion::KeepsImage,
     };

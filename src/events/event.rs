@@ -133,8 +133,8 @@ pub struct RunDetails<'a> {
     pub new_warning: Option<StoredProblem>,
     /// What its verification has left out, in words.
     pub(crate) unverified: Vec<String>,
-    /// What it has found wrong with sites, and has not failed for.
-    pub(crate) site_warnings: Vec<String>,
+    /// What it has found wrong with sites and written files, and has not failed for.
+    pub(crate) change_warnings: Vec<String>,
     /// True if its lost site has not answered, and is no longer named or checked.
     pub(crate) has_dropped_site: bool,
     /// What runs, in a sentence, if it had an error or no verdict.

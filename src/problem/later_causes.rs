@@ -15,6 +15,8 @@ later_causes! {
     STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
     /// A container has written a database outside every mount, so its next update deletes that.
     DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
+    /// A rollback has left a tracked file otherwise than the old version had it, since [a container has written it](rules/git.md#a-written-file-in-a-rollback).
+    FILE_NOT_RESTORED = "file_not_restored" in Running: "Stop the container and restore the file as the message says. For a mere configuration, list it under `git_wins` in `x-renew`.";
     /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
     SITE_SILENT = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
     /// A site may answer although its app is dead, or [no site is known](proxy.md#see-which-sites-are-protected) behind a proxy.

@@ -61,7 +61,7 @@ use crate::sys::process::child_record::ChildRecord;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 use admit::{handover, proxy_turn};
 use change::todo::Todo;
-use change::{files, restarts};
+use change::{host_files, restarts};
 use finish::lost_sites::SiteReview;
 use finish::{outcome, summary};
 use images::meanwhile::Meanwhile;
@@ -144,7 +144,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             change::ask_sites(scope, plan, record, applied)?;
             // 11. Move the files
             // Update the working tree, and note the files that still differ.
-            applied.unmoved = files::move_for(scope, plan, record)?;
+            applied.unmoved = host_files::move_for(scope, plan, record, applied, report)?;
             // `todo` has the actions that no check has blocked.
             let todo = Todo::select(plan, applied, &mut report.notes);
             Stage::apply_or_give_up(scope, plan, record, todo, applied)?

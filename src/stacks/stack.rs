@@ -118,11 +118,12 @@ impl Stack {
     }
 
     /// The parts of the stack that are needed to read and check its `x-renew` settings.
-    fn declaration(&self) -> settings::Declaration<'_> {
+    fn declaration(&self, top: &Path) -> settings::Declaration<'_> {
         let file = self.spec.files.first().map_or(Path::new(""), PathBuf::as_path);
         settings::Declaration {
             model: &self.resolved.model,
             file,
+            folder: self.folder(top),
             names: Some(&self.resolved.services),
             places: self.resolved.settings.as_ref(),
         }

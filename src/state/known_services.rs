@@ -18,8 +18,16 @@ const NAME: &str = "entries.json";
 
 /// Folders with a file for each service. The record comes last: while it exists, an interrupted
 /// rename or removal is repeated.
-const FOLDERS: [&str; 7] =
-    ["leases", "paused", "history", "releases", "anchors", super::sites::FOLDER, "services"];
+const FOLDERS: [&str; 8] = [
+    "leases",
+    "paused",
+    "history",
+    "releases",
+    "anchors",
+    super::sites::FOLDER,
+    super::host_files::FOLDER,
+    "services",
+];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct File {

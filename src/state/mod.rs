@@ -7,6 +7,7 @@ pub(crate) mod events;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub mod history;
+pub(crate) mod host_files;
 pub(crate) mod images;
 pub mod known_services;
 pub mod leases;

@@ -11,6 +11,9 @@ pub(crate) const KEY: &str = "x-renew";
 /// The key of the list of sites in a block.
 pub(crate) const SITES: &str = "sites";
 
+/// The key of the list of files that are configuration, although a container writes them.
+pub(crate) const GIT_WINS: &str = "git_wins";
+
 /// The lists of IDs with which a commit answers a question of renew.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum IdList {
@@ -39,6 +42,7 @@ pub(in crate::config) fn allowed() -> &'static Shape {
             (IdList::Approved.key(), &fields::APPROVED),
             (IdList::Accepted.key(), &fields::ACCEPTED),
             (SITES, &fields::SITES),
+            (GIT_WINS, &fields::GIT_WINS),
         ] {
             shape.keys.insert(key, Shape { field: Some(field), ..Shape::default() });
         }

@@ -46,6 +46,10 @@ pub(crate) enum Why {
     Down,
     /// A person has to run this command.
     Approval(String),
+    /// This heir would start without the data of a compose service that git drops.
+    EmptyHeir(String),
+    /// Somebody has put another version in the place of renew's own container.
+    Repaired,
     /// A tool has stopped this compose service.
     Tool(StopTool, String),
     /// Git removes it, but the release of this compose service still needs it.
@@ -132,6 +136,11 @@ impl fmt::Display for Why {
             Why::LeaseSlot => write!(out, "this host gets a lease slot"),
             Why::Down | Why::Obstacle => write!(out, "it is no longer blocked"),
             Why::Approval(command) => write!(out, "{command} (needs_approval)"),
+            Why::EmptyHeir(name) => write!(out, "{name} is allowed to start without the old data"),
+            Why::Repaired => write!(
+                out,
+                "git or its tag brings another version, since somebody has replaced its container by hand"
+            ),
             Why::Tool(tool, name) => write!(out, "{tool} starts {name}"),
             Why::NeededBy(name) => write!(out, "{name}, which needs it, has changed"),
             Why::MissingImage(name) => write!(out, "the image of {name} can be pulled"),

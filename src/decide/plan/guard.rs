@@ -55,6 +55,23 @@ pub fn guard(
     actions
 }
 
+/// Refuses the actions that cause one of some `dangers` that were found outside the planner, unless
+/// that is accepted.
+pub(crate) fn refuse_for(
+    actions: &mut [Action],
+    dangers: &[Danger],
+    desired: &Desired,
+    memory: &Memory,
+) {
+    let open = dangers.iter().filter(|danger| !memory.accepted.contains(&danger.fingerprint));
+    for action in actions {
+        let caused = Vec::from_iter(open.clone().filter(|danger| danger.is_caused_by(action)));
+        if let Some(first) = caused.first() {
+            refuse(action, first, &describe(&caused), &resolution(&caused, &desired.service));
+        }
+    }
+}
+
 /// Checks accepted network changes again after the gate. If one running compose service has to
 /// stay, all stay, and stopped containers are started unchanged.
 pub fn keep_whole(

@@ -35,7 +35,9 @@ pub(crate) use gist::{Gist, networks as networks_in_words};
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };
-pub(crate) use guard::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
+pub(crate) use guard::{
+    is_mismatch_of, moves_mount_of, once_used, refuse_for, topology_fingerprint,
+};
 pub use key::ServiceKey;
 pub(crate) use leaving::Leaving;
 pub use limits::blocked;

@@ -73,6 +73,11 @@ impl Move {
         !self.in_place
     }
 
+    /// Returns true if git brings a regular file that the host lacks.
+    pub(crate) fn is_addition(&self) -> bool {
+        self.indexed.is_none() && self.changes_file() && self.to.as_ref().is_some_and(Blob::is_file)
+    }
+
     /// Returns true if the file is denied, or is the host's data.
     pub(crate) fn cannot_move(&self) -> bool {
         self.is_denied || self.written.is_some()

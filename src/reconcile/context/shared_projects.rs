@@ -163,6 +163,18 @@ impl Context<'_> {
         self.declared_by_all(self.config.here(), None)
     }
 
+    /// Returns true if a service of this host declares a compose service, or if one that has deployed it
+    /// does not resolve. Those are asked first, so that the others are mostly not read.
+    pub fn is_declared(&self, key: &ServiceKey) -> bool {
+        let has = |names: NamesByProject| {
+            names.get(&key.project).is_some_and(|it| it.contains(&key.service))
+        };
+        let owners = self.worktree.ownership().recorded_owners(key).to_vec();
+        let mut owners = self.config.here().filter(|it| owners.contains(&it.name.to_string()));
+        owners.any(|owner| self.declared_by(owner, None).map_or(true, has))
+            || self.config.here().any(|other| self.declared_by(other, None).is_ok_and(has))
+    }
+
     fn declared_by_all<'s>(
         &self,
         services: impl Iterator<Item = &'s Service>,

@@ -107,7 +107,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
-    found.extend(written_files::dangers(scope, &target));
+    found.extend(target.own_dangers(scope));
+    found.extend(written_files::of_order(scope, &target, &record)?);
     // A rollback may have left a change of a network undone, which the record does not show.
     let left = actions
         .iter()

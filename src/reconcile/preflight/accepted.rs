@@ -33,14 +33,14 @@ pub fn refuses(
 }
 
 /// Returns the acceptances whose refusal still applies after a run. The others were used up, or no
-/// longer match git or the containers. `file_refusals` are the refusals to replace files that were
-/// written on this host, which the planner does not know.
+/// longer match git or the containers. `unplanned` are the refusals that the planner does not know,
+/// such as that to replace a file which was written on this host.
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
     observation: &Observation,
-    file_refusals: Vec<Danger>,
+    unplanned: Vec<Danger>,
 ) -> BTreeSet<String> {
     // If the commit does not resolve (`fallen_back`), its refusals are unknown, so all stay.
     if record.accepted.is_empty() || stacks.fallen_back.is_some() {
@@ -54,7 +54,7 @@ pub fn still_accepted(
     }
     let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> =
-        found.into_iter().chain(file_refusals).map(|danger| danger.fingerprint).collect();
+        found.into_iter().chain(unplanned).map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }
 

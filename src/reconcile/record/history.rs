@@ -18,7 +18,9 @@ use crate::docker::engine::Container;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
 use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
-use crate::problem::{Cause, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT, SITE_UNCHECKED, Trouble};
+use crate::problem::{
+    Cause, FILE_NOT_RESTORED, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT, SITE_UNCHECKED, Trouble,
+};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::images::local_image::claims_of;
 use crate::reconcile::report::{Baseline, LostSites, Order, Outcome, Remarks, ServiceReport};
@@ -108,7 +110,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         asides: report.questions().map(|it| it.asides.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: warnings_of(report, &[Cause::Unchecked]),
-        site_warnings: warnings_of(report, &of_sites()),
+        change_warnings: warnings_of(report, &of_change()),
         has_dropped_site: report.lost_sites() == LostSites::Dropped,
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
@@ -144,9 +146,10 @@ fn warnings_of(report: &ServiceReport, causes: &[Cause]) -> Vec<String> {
     warnings.map(|warning| warning.message.clone()).collect()
 }
 
-/// The causes of the warnings about sites, which join the notice of a change.
-fn of_sites() -> [Cause; 4] {
-    [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN].map(|it| it.cause())
+/// The causes of the warnings that join the notice of a change or a rollback.
+fn of_change() -> [Cause; 5] {
+    [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED]
+        .map(|it| it.cause())
 }
 
 /// Returns true if containers fail although they match git, as when `db` begins to crash a week

@@ -32,6 +32,7 @@ pub mod early;
 pub mod evidence;
 pub mod extra_networks;
 pub mod files;
+pub mod host_files;
 pub mod ordered;
 pub mod overlap;
 pub mod restarts;
@@ -97,7 +98,9 @@ fn before_early_stop(
     if applied.stopped.is_empty() {
         plan.gate(scope).listen_before()?;
         sites::ask_before(scope, plan, record, &actions)?;
-        evidence::collect_from_leaving(scope, plan, &actions, applied);
+        if !scope.is_rollback() {
+            evidence::collect_from_leaving(scope, plan, &actions, applied);
+        }
         applied.remember_addresses(&plan.observation, &actions);
         // The containers that stop have to start again, and these starts are judged like other actions.
         snapshot_need::restarts(&mut actions, stopping);

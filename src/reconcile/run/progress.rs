@@ -123,7 +123,9 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         // Containers that were stopped for a snapshot or a restore must not stay down.
-        if self.applied.stopped_for_data.is_some() || !record.data.held.is_empty() {
+        let has_stopped =
+            self.applied.stopped_for_data.is_some() || !self.applied.stopped.is_empty();
+        if has_stopped || !record.data.held.is_empty() {
             restarts::after_error(scope, &self.plan, record);
         }
         // Before the checks there is nothing to clean up, and a failed clean-up is not repeated.

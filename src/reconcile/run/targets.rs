@@ -19,6 +19,7 @@
 //! services by actions against the fallback. The submodules find the single reasons, and
 //! `decide::effective_version` weighs them.
 
+mod abandoned;
 mod approval;
 pub mod consent;
 pub mod difference;
@@ -36,6 +37,7 @@ pub mod settings;
 pub mod settled;
 pub mod started_by_hand;
 mod tied;
+mod unfinished;
 mod versions;
 pub mod waits;
 
@@ -46,9 +48,10 @@ use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use crate::decide::needs::{DECLARED, Graph};
-use crate::decide::plan::{Action, Changes, Desired, Observed, ServiceKey, Waits, plan, ties};
+use crate::decide::plan::{
+    Action, Changes, Danger, Desired, Observed, ServiceKey, Waits, plan, refuse_for, ties,
+};
 use crate::decide::quarantine::Released;
-use crate::docker::engine::has_begun;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::observe::{Observation, observe};
 use crate::reconcile::preflight::exposure::{self, Exposure};
@@ -60,10 +63,10 @@ use crate::stacks::stack::desired::read_desired;
 use crate::stacks::stack::respell::respell;
 use crate::stacks::stack::upgrade::upgrade_record;
 use crate::stacks::stack::{Stacks, policy};
-use crate::state::{OrderStage, Record, ServiceRecord};
+use crate::state::{OrderStage, Record};
 use fallback::Fallback;
 use files::lacking_files::LackingFiles;
-use files::{encrypted_env, encrypted_files, missing_file, shared_files};
+use files::{encrypted_env, encrypted_files, git_wins, missing_file, reloading, shared_files};
 use images::{mounted_images, unpulled};
 
 /// The most polls that `Target::observe` makes before it gives up. Changed ids of mounted images, a
@@ -99,6 +102,10 @@ pub struct Target {
     to_be_pulled: BTreeSet<String>,
     /// The files that the host keeps although the target commit has other content for them.
     pub contested: Unmoved,
+    /// The written files that are configuration.
+    pub git_wins: git_wins::Writers,
+    /// The refusals to start a renamed compose service without its data, as of the latest observation.
+    abandoned: Vec<Danger>,
     /// Details on changed networks from the latest observation, for the text of a refusal.
     pub network_facts: networks::NetworkFacts,
     /// The files that containers made in another directory would lose, also for that text.
@@ -115,10 +122,16 @@ impl Target {
         let memory = self.stacks.memory(&observation.record);
         let mut actions = plan(&self.desired, &memory, &observation.observed);
         actions.iter_mut().for_each(|action| self.add_facts_to(&mut action.detail));
-        match &self.fallback {
-            Some(fallback) => fallback.put_off(actions, &self.desired, &memory, observation),
-            None => actions,
+        if let Some(fallback) = &self.fallback {
+            actions = fallback.put_off(actions, &self.desired, &memory, observation);
         }
+        refuse_for(&mut actions, &self.abandoned, &self.desired, &memory);
+        actions
+    }
+
+    /// The refusals that the planner does not know, accepted or not.
+    pub fn own_dangers(&self, scope: RunScope<'_>) -> Vec<Danger> {
+        [files::written_files::dangers(scope, self), self.abandoned.clone()].concat()
     }
 
     /// Extends each description of a refusal in `text` by details that the planner does not have:
@@ -153,7 +166,11 @@ impl Target {
         // The working tree needs these to recognise tracked files that containers have written.
         cx.worktree.diff().learn_mounts(scope.name(), stacks.writable(), stacks.inputs());
         cx.worktree.diff().learn_consents(scope.name(), &record.accepted);
+        let git_wins = git_wins::writers(&stacks, record, scope.top());
+        cx.worktree.diff().learn_git_wins(scope.name(), git_wins.keys().cloned().collect());
         let mut target = Target {
+            git_wins,
+            abandoned: Vec::new(),
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
             contested: cx.worktree.contested(scope.name()),
@@ -240,6 +257,7 @@ impl Target {
             if self.choose_fallback(scope, record, Some(&seen))? {
                 continue;
             }
+            reloading::rule_out(scope, self, &seen)?;
             self.question.enter(&self.decision, &mut seen.record);
             self.network_facts =
                 networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
@@ -303,48 +321,6 @@ impl Target {
             }
         }
         self.waiting.add(Waiter::All, why.clone());
-    }
-
-    /// Exempts the compose services with an `unfinished` change from a wait of the whole service,
-    /// by giving each of the others a wait of its own. For example, a window that closes must not
-    /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
-    fn exempt_unfinished(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
-        // Nothing is exempt if the target is unreadable, or the run only heals during a build.
-        let why = match self.waiting.of_all() {
-            None | Some(Why::Unusable(_)) => return Ok(()),
-            Some(Why::Build) if !scope.is_rollback() => return Ok(()),
-            Some(why) => why.clone(),
-        };
-        let finishing = self.finishing(scope, record)?;
-        if finishing.is_empty() {
-            return Ok(());
-        }
-        self.waiting.remove(&Waiter::All, &why);
-        let recorded = record.services().map(|(key, _)| key);
-        let declared = self.desired.services().map(|(key, _)| key);
-        for key in recorded.chain(declared).filter(|key| !finishing.contains(key)) {
-            self.waiting.add(Waiter::ComposeService(key), why.clone());
-        }
-        self.read_desired(scope);
-        Ok(())
-    }
-
-    /// The compose services with an `unfinished` change to the version that git still declares.
-    fn finishing(
-        &self,
-        scope: RunScope<'_>,
-        record: &Record,
-    ) -> Result<BTreeSet<ServiceKey>, Problem> {
-        let mut keys = BTreeSet::new();
-        for (key, declared) in self.desired.services() {
-            if let Some(goal) = unfinished(scope, record, &key)?
-                && goal.image == declared.image
-                && goal.definition_sha256 == declared.definition
-            {
-                keys.insert(key);
-            }
-        }
-        Ok(keys)
     }
 
     /// Derives `desired` from the stacks, and marks the mounts that expose renew's directories.
@@ -467,24 +443,4 @@ impl Target {
     ) -> Option<ServiceKey> {
         self.dependencies_of(key).into_iter().find(|dependency| failed.contains_key(dependency))
     }
-}
-
-/// The version that a compose service has to reach even outside an update window. In a rollback,
-/// that is the quarantined version which comes back because the old one has failed too. Otherwise
-/// it is the goal of an open attempt whose `pre_start` hook has begun, and may have migrated data.
-fn unfinished<'r>(
-    scope: RunScope<'_>,
-    record: &'r Record,
-    key: &ServiceKey,
-) -> Result<Option<&'r ServiceRecord>, Problem> {
-    if scope.is_rollback() {
-        // An entry of the quarantine no longer `holds` once its version is to be deployed again.
-        let lifted = record.last_quarantine(key).filter(|entry| !entry.holds());
-        return Ok(lifted.map(|entry| &entry.target));
-    }
-    let Some(attempt) = record.attempt(key).filter(|attempt| !attempt.ended) else {
-        return Ok(None);
-    };
-    let hooks = scope.cx.clients.engine()?.hooks(&key.project)?;
-    Ok(hooks.iter().any(|hook| hook.belongs_to(key) && has_begun(hook)).then_some(&attempt.goal))
 }

@@ -91,13 +91,13 @@ impl<'a> DryRun<'a> {
         let declarations = Vec::from_iter(stacks.iter().map(|it| Declaration {
             model: &it.model,
             file: it.reading.main(),
+            folder: self.here.join(it.reading.main()).with_file_name(""),
             places: it.places.as_ref(),
             names: it.names.as_ref(),
         }));
         let settings = DeclaredSettings::read(service, &declarations, Record::default);
         let found = &mut self.found;
-        for Declaration { file, .. } in &declarations {
-            let folder = &self.here.join(file).with_file_name("");
+        for Declaration { file, folder, .. } in &declarations {
             let Some(vault) = self.copy.vault_in(folder) else { continue };
             let advice = "encrypt it with sops, or let env_command print it";
             let warning = Diagnostic::of_file(file, ValueError::new(vault, advice));

@@ -12,16 +12,20 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::config::stack_settings::{Block, KEY, Origin, SITES, Setting, listed_sites};
+use crate::config::stack_settings::{
+    Block, GIT_WINS, KEY, Origin, SITES, Setting, listed_files, listed_sites,
+};
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Extent, Service};
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::Model;
 use crate::stacks::model::network::ports;
+use crate::stacks::model::storage::mounts::writable;
 use crate::stacks::model::variables::plain;
 use crate::state::Record;
 use crate::state::record::settings::SettingsPlaces;
+use crate::sys::disk::fs::real;
 use crate::text::suggest::nearest;
 
 /// A stack whose settings are read.
@@ -29,6 +33,8 @@ pub(crate) struct Declaration<'a> {
     pub model: &'a Value,
     /// Its first compose file.
     pub file: &'a Path,
+    /// The folder from which its relative paths start.
+    pub folder: PathBuf,
     /// The files and lines at which `x-renew` is written.
     pub places: Option<&'a SettingsPlaces>,
     /// Its compose services, those of inactive profiles included; `None` if they are unknown.
@@ -188,6 +194,7 @@ impl DeclaredSettings {
             );
             self.errors.push(stack.finding(&format!("{KEY}.{SITES}"), problem));
         }
+        self.check_files(stack, &block);
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
             // A value in the service's own entry in renew.json wins over the one from the commit.
@@ -213,6 +220,25 @@ impl DeclaredSettings {
             self.values.push((setting, (file.to_owned(), line)));
         }
         self.blocks.push(block);
+    }
+
+    /// Finds the entries of `git_wins` that are folders, or that no container of the stack can write.
+    fn check_files(&mut self, stack: &Declaration<'_>, block: &Block) {
+        for listed in listed_files(block) {
+            let (place, path) = (real(&stack.folder.join(listed)), format!("{KEY}.{GIT_WINS}"));
+            let is_mounted =
+                writable(Model::new(stack.model)).iter().any(|it| place.starts_with(it));
+            if place.is_dir() {
+                let problem = ValueError::new(format!("has the folder {listed}"), "name each file");
+                self.errors.push(stack.finding(&path, problem));
+            } else if !is_mounted && stack.model["services"].is_object() {
+                let problem = ValueError::new(
+                    format!("has no effect for {listed}, which is in no writable mount"),
+                    "write its path on the host, from the stack's folder",
+                );
+                self.warnings.push(stack.finding(&path, problem));
+            }
+        }
     }
 
     /// Checks what the parser cannot know from a value alone: that a health URL leads to the stack

@@ -181,7 +181,7 @@ impl Stacks {
         if self.fallen_back.is_none() {
             let settings = DeclaredSettings::read(
                 service,
-                &Vec::from_iter(self.list.iter().map(Stack::declaration)),
+                &Vec::from_iter(self.list.iter().map(|it| it.declaration(git.top()))),
                 || state.record(service.name.as_str()).unwrap_or_default(),
             );
             self.fallen_back = settings.problem();

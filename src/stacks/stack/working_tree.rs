@@ -213,6 +213,7 @@ pub(crate) fn settings_in_working_tree(
     let stacks = stacks.iter().map(|(model, file, places, names)| Declaration {
         model,
         file,
+        folder: here.join(file).with_file_name(""),
         places: places.as_ref(),
         names: names.as_ref(),
     });

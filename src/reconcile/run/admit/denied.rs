@@ -20,7 +20,7 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::written_files;
+use crate::reconcile::run::targets::files::{git_wins, written_files};
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
 use crate::text::sanitize::shell_word;
@@ -98,11 +98,12 @@ fn problem(scope: RunScope<'_>, plan: &Plan, path: &str) -> Problem {
             Cause::UntrackedInTheWay,
             format!("git has other content for {path}, but it was written on this host, and stays"),
             format!(
-                "revert that change, or take the file out of git (`git rm --cached {}` in your own \
-                 clone); or if git's content is meant, {} lets renew save the host's and replace it, so \
-                 stop a database first",
+                "if git's content is meant, {} lets renew save the host's and replace it, so stop a \
+                 database first; to keep the host's, take the file out of git (`git rm --cached {}` in \
+                 your own clone); {}",
+                NextCommand::Accept.command(scope.name()),
                 shell_word(path),
-                NextCommand::Accept.command(scope.name())
+                git_wins::offer(&plan.target.stacks, top, path)
             ),
         );
     }

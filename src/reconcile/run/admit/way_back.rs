@@ -23,10 +23,12 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::snapshots::data_rollback;
+use crate::reconcile::run::targets::files::written_files;
 use crate::reconcile::snapshots::members::is_of_release;
 use crate::reconcile::snapshots::obstacles::check_users;
 use crate::reconcile::snapshots::users::Users;
 use crate::state::{DataCopy, OrderStage, Record};
+use crate::text::list::join_first;
 
 /// The result of the check.
 pub enum WayBack {
@@ -139,7 +141,29 @@ fn find_obstacle(
         let resolution = "check the other hosts";
         return Ok(Some(Problem::new(Trouble::Refused, Cause::NotReached, message, resolution)));
     }
+    if record.is_rehearsal()
+        && let Some(problem) = lacking_consent(scope, plan, record)?
+    {
+        return Ok(Some(problem));
+    }
     restore.map_or(Ok(None), |restore| restore.obstacle(scope, plan, record))
+}
+
+/// The obstacle of an order that has nothing to undo but written files.
+fn lacking_consent(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+) -> Result<Option<Problem>, Problem> {
+    let mut open = written_files::of_order(scope, &plan.target, record)?;
+    open.retain(|danger| !record.accepted.contains(&danger.fingerprint));
+    let Some(first) = open.first() else { return Ok(None) };
+    let files = Vec::from_iter(open.iter().map(|danger| danger.description.clone()));
+    Ok(Some(Problem::setup(
+        Cause::UntrackedInTheWay,
+        format!("{}, and the releases differ in nothing else", join_first(&files, "; ")),
+        format!("{} allows that; or {}", NextCommand::Accept.command(scope.name()), first.way_out),
+    )))
 }
 
 impl RestorePlan {

@@ -12,7 +12,7 @@ use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::change::evidence;
+use crate::reconcile::run::change::{evidence, host_files};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::sites::debts;
@@ -59,6 +59,11 @@ pub fn record(
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
     let stored = release::store(scope, plan, record, (applied, &decision), report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
+    if applied.has_worked()
+        && let Err(problem) = host_files::settle(scope, plan, record)
+    {
+        log::warn!("{}: {problem}", scope.name());
+    }
     report.error = plan.vetoes.error().cloned();
     Ok(result(plan, record, applied, &decision))
 }

@@ -104,8 +104,9 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
     // refusals to replace tracked files which were written on this host.
-    let written = written_files::dangers(scope, target);
-    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, written);
+    let mut own = target.own_dangers(scope);
+    own.extend(written_files::of_order(scope, target, &new).unwrap_or_default());
+    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, own);
     number_release(scope, plan, old, applied, &mut new);
     // End a consent by commit that is used up, and note what a rolled back version has left in the
     // places of moved data.

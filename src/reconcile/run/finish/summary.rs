@@ -21,7 +21,7 @@ use crate::reconcile::preflight::exposure::Exposure;
 use crate::reconcile::report::{Baseline, Outcome, Remarks, ServiceReport};
 use crate::reconcile::run::admit::{blocked, succession};
 use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::change::ordered;
+use crate::reconcile::run::change::{host_files, ordered};
 use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -171,6 +171,9 @@ pub fn finish(
         remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
         remarks.questions = questions::after_run(scope, plan, record, applied);
         report.notes.extend(remarks.questions.notes(scope.name(), &plan.actions));
+    }
+    if !scope.is_rollback() {
+        host_files::add_to_failure(outcome, report);
     }
     report.result = Some(outcome);
     report.gate = plan.gate(scope).decision();

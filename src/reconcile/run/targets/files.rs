@@ -4,8 +4,10 @@
 
 pub mod encrypted_env;
 pub mod encrypted_files;
+pub mod git_wins;
 pub(super) mod lacking_files;
 pub(super) mod missing_file;
+pub mod reloading;
 pub mod shared_files;
 pub mod stack_files;
 pub mod written_files;

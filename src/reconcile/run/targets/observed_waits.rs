@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::images::{start_outage, unpulled};
 use super::versions::Versions;
-use super::{Target, needed, predecessors, tied, waits};
+use super::{Target, needed, predecessors, started_by_hand, tied, waits};
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
@@ -51,6 +51,10 @@ impl Target {
         let images = &mut observation.observed.images;
         unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
         let exempt = self.exempt(scope, record, &decision)?;
+        self.guard_renamed_data(scope, record, observation, exempt.clone())?;
+        if let Some(key) = started_by_hand::repaired_renew(scope, self, observation) {
+            self.waiting.add(Waiter::ComposeService(key), Why::Repaired);
+        }
         let Target { stacks, desired, question, waiting, .. } = self;
         let at = Versions { scope, stacks, desired, observation, exempt };
         // Add the waits for approval.

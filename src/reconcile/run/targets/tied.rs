@@ -59,6 +59,21 @@ pub fn to_approval(
     Ok(changes.waiters(&roots, &in_git))
 }
 
+/// Lists what has to wait for a refusal that keeps some `roots` as they are: those, the changes of their
+/// clients, and the changes that are tied to either. A service without a release waits as a whole.
+pub fn to_refusal(at: &Versions<'_>, roots: &Keys) -> Result<Vec<Waiter>, Problem> {
+    let all = at.changes(&at.observation.observed);
+    let is_client =
+        |key: &ServiceKey| roots.iter().any(|it| ties::release_needs(at.observation, key, it));
+    let is_new = !at.observation.record.is_release();
+    let mut whole =
+        Keys::from_iter(all.iter().map(Action::key).filter(|it| is_new || is_client(it)));
+    whole.extend(roots.iter().cloned());
+    let mut waiters = collect(at, &all)?.waiters(&whole, &whole);
+    waiters.extend(whole.into_iter().map(Waiter::ComposeService));
+    Ok(waiters)
+}
+
 /// Lists the waits of the changes that are tied to one whose image `is_missing` because its pull
 /// has failed. Such a root is blocked already, so mostly it needs no wait itself.
 pub fn to_missing_images(

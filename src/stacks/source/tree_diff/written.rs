@@ -7,7 +7,7 @@
 //! - If the target has the version that was checked out last, the file is *kept*. It is no
 //!   difference at all, so no later step can replace it or take it for drift.
 //! - If the target has yet another version, the file is *contested*. It is a difference that cannot
-//!   be checked out without a *consent*, such as `renew accept`.
+//!   be checked out without a *consent*, such as `renew accept`. `git_wins` is a lasting consent.
 //! - If the target lacks the file, it stays as an untracked file, and a revert finds it as it was.
 //!
 //! What compose or renew reads is never data, or a container could change its own definition.
@@ -42,7 +42,9 @@ pub(super) struct WrittenMemory {
     inputs: BTreeSet<String>,
     /// For each service, the fingerprints of the [`Conflict`]s that an operator has accepted.
     consents: BTreeMap<String, BTreeSet<String>>,
-    /// The files in writable mounts that this pass has replaced with another version. What a
+    /// For each service, the files that it lists under `git_wins`.
+    configurations: BTreeMap<String, BTreeSet<String>>,
+    /// The files in writable mounts that this pass has added, or replaced with another version. What a
     /// container writes there before the change is verified belongs to that version, and must not
     /// keep a rollback from restoring the old version.
     replaced: BTreeSet<String>,
@@ -58,6 +60,12 @@ pub struct Conflict {
     /// The text under which a consent is stored. It names the file and the new version, so that a
     /// consent does not hold for a later version.
     pub fingerprint: String,
+}
+
+impl Conflict {
+    pub fn of(change: &Move) -> Conflict {
+        Conflict { path: change.path.clone(), fingerprint: fingerprint(change) }
+    }
 }
 
 impl TreeDiff<'_> {
@@ -87,6 +95,11 @@ impl TreeDiff<'_> {
     /// Notes the fingerprints of the conflicts that have been `accepted` for a service.
     pub fn learn_consents(&self, service: &str, accepted: &BTreeSet<String>) {
         self.memory.borrow_mut().written.consents.insert(service.to_owned(), accepted.clone());
+    }
+
+    /// Notes the files that a service lists under `git_wins`.
+    pub fn learn_git_wins(&self, service: &str, files: BTreeSet<String>) {
+        self.memory.borrow_mut().written.configurations.insert(service.to_owned(), files);
     }
 
     /// Returns true if a tracked file outside all known writable mounts was changed on the host, so
@@ -119,9 +132,27 @@ impl TreeDiff<'_> {
         let changes = self.get_or_none().moves;
         let own = changes.iter().filter(|it| self.ownership().uses(service, &it.path));
         let contested = own.filter(|change| change.written == Some(Written::Contested));
-        contested
-            .map(|it| Conflict { path: it.path.clone(), fingerprint: fingerprint(it) })
-            .collect()
+        contested.filter(|it| !self.git_wins(service, &it.path)).map(Conflict::of).collect()
+    }
+
+    fn git_wins(&self, service: &str, path: &str) -> bool {
+        let configurations = &self.memory.borrow().written.configurations;
+        configurations.get(service).is_some_and(|all| all.contains(path))
+    }
+
+    /// Compares the working tree with an earlier `commit`. The written files are marked, and all are
+    /// among the result.
+    ///
+    /// # Errors
+    /// When git fails.
+    pub fn compare_with(&self, commit: &Commit) -> Result<Vec<Move>, Problem> {
+        let listed = Arc::new(git::worktree::differences::list(self.git, commit)?);
+        Ok(self.sort(commit, listed)?.all().filter(|it| it.changes_file()).cloned().collect())
+    }
+
+    /// Drops the cached comparison, because the writers of a file have stopped, or renew has written it.
+    pub fn forget_written(&self) {
+        self.forget();
     }
 
     /// Returns true if a file is contested, and the service has no consent to replace it.
@@ -193,8 +224,12 @@ impl TreeDiff<'_> {
         let WrittenMemory { consents, replaced, .. } = &self.memory.borrow().written;
         let is_accepted =
             |it: &Move| consents.get(service).is_some_and(|all| all.contains(&fingerprint(it)));
-        let may_move =
-            |it: &Move| it.written.is_some() && (replaced.contains(&it.path) || is_accepted(it));
+        let may_move = |it: &Move| {
+            it.written.is_some()
+                && (replaced.contains(&it.path)
+                    || is_accepted(it)
+                    || self.git_wins(service, &it.path))
+        };
         if changes.iter().any(may_move) {
             for change in Arc::make_mut(&mut changes).iter_mut().filter(|it| may_move(it)) {
                 change.written = None;
@@ -218,12 +253,15 @@ impl TreeDiff<'_> {
     /// Notes which of the files that are about to be checked out lie in a writable mount, so that a
     /// rollback in this pass may replace them again without a consent.
     pub fn note_replaced(&self, moving: &[&Move]) {
-        let replaced = moving.iter().filter(|change| self.has_writable(&[change]));
+        let writable = self.ownership().writable();
+        let is_added = |it: &Move| it.is_addition() && writable.contains(&it.path);
+        let replaced = moving.iter().filter(|it| is_added(it) || self.has_writable(&[it]));
+        let replaced = Vec::from_iter(replaced);
         self.memory
             .borrow_mut()
             .written
             .replaced
-            .extend(replaced.map(|change| change.path.clone()));
+            .extend(replaced.iter().map(|change| change.path.clone()));
     }
 
     /// Stores the list of written files if it has changed. A failure is only logged: as long as

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{MoveCheck, Worktree};
 use crate::config::Service;
-use crate::git::{self, Move, Moves};
+use crate::git::{self, Move, Moves, Written};
 use crate::problem::{Cause, Problem};
 use crate::stacks::source::formerly_tracked::FormerlyTracked;
 use crate::stacks::source::path_owners::overlaps;
@@ -25,6 +25,30 @@ impl Worktree<'_> {
         commit: &str,
         check: MoveCheck,
     ) -> Result<(), Problem> {
+        self.go_back(service, paths, commit, check, Written::Removed)
+    }
+
+    /// Like [`Worktree::move_back`] for files under `git_wins`. They are saved and reset even if the
+    /// `commit` has the version that was put there last.
+    pub fn reset_written(
+        &self,
+        service: &Service,
+        paths: &BTreeSet<String>,
+        commit: &str,
+        check: MoveCheck,
+    ) -> Result<(), Problem> {
+        self.go_back(service, paths, commit, check, Written::Kept)
+    }
+
+    /// A consent covers the contested files, and those that are written in the way `also`.
+    fn go_back(
+        &self,
+        service: &Service,
+        paths: &BTreeSet<String>,
+        commit: &str,
+        check: MoveCheck,
+        also: Written,
+    ) -> Result<(), Problem> {
         let Some(repository) = &self.repository else { return Ok(()) };
         let (name, id) = (service.name.as_str(), short(commit));
         let Some(target) = self.git.commit(commit)? else {
@@ -42,7 +66,9 @@ impl Worktree<'_> {
         let formerly_tracked = FormerlyTracked::stored(self.state);
         let Differences { moves, kept } =
             self.diff().sort(&target, Arc::new(formerly_tracked.adjust(self.git, changes)))?;
-        let changes = self.diff().with_consents(name, moves);
+        let is_due = |it: &Move| it.written == Some(also) && overlaps(paths, &it.path);
+        let (due, kept): (Vec<Move>, Vec<Move>) = kept.iter().cloned().partition(is_due);
+        let changes = self.diff().with_consents(name, Arc::new([&moves[..], &due].concat()));
         let (ownership, torn) = (self.ownership.borrow(), torn_files::load(self.state));
         let mut moving = Vec::new();
         for change in changes.iter() {

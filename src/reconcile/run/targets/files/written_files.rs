@@ -3,14 +3,18 @@
 //! certificates. It counts as data, so git's new content replaces it only after a person has
 //! consented. Changes nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::stack_files;
+use super::{git_wins, stack_files};
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
+use crate::git::{Move, Written};
+use crate::problem::Problem;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::Target;
+use crate::stacks::source::path_owners::overlaps;
 use crate::stacks::source::tree_diff::written::Conflict;
 use crate::stacks::source::unmoved::Unmoved;
+use crate::state::{OrderStage, Record, ServiceRecord, releases};
 
 /// Lists the written files for which git has other content, accepted or not. Nobody is asked about
 /// a file that no compose service mounts, or whose users all stay as they are because they were
@@ -25,26 +29,93 @@ pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
 /// The `conflicts` as `Danger`s: refused changes, which `renew accept` or a commit can accept. The
 /// `fingerprint` is the key under which that consent is stored.
 pub fn dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
-    let mut found = Vec::new();
-    for Conflict { path, fingerprint } in conflicts(scope, target) {
-        let users = users_of(target, &path);
-        found.push(Danger {
-            kind: DangerKind::MountMoved,
-            project: users.first().map(|key| key.project.clone()).unwrap_or_default(),
-            services: users.into_iter().map(|key| key.service).collect(),
-            topology: String::new(),
-            description: format!(
-                "{path} was written on this host, and would be saved and replaced by git's content"
-            ),
-            way_out: "revert that change, or take the file out of git".to_owned(),
-            fingerprint,
-        });
+    conflicts(scope, target).into_iter().map(|it| danger_of(scope, target, it)).collect()
+}
+
+fn danger_of(
+    scope: RunScope<'_>,
+    target: &Target,
+    Conflict { path, fingerprint }: Conflict,
+) -> Danger {
+    let users = users_of(target, &path);
+    let offer = git_wins::offer(&target.stacks, scope.top(), &path);
+    Danger {
+        kind: DangerKind::MountMoved,
+        project: users.first().map(|key| key.project.clone()).unwrap_or_default(),
+        services: users.into_iter().map(|key| key.service).collect(),
+        topology: String::new(),
+        description: format!(
+            "{path} was written on this host, and would be saved and replaced by git's content"
+        ),
+        way_out: format!("take the file out of git; {offer}"),
+        fingerprint,
     }
-    found
+}
+
+/// The written files that `renew rollback` would have to replace, if the ordered release differs from
+/// the present one in nothing else. Without them that rollback would change nothing.
+///
+/// # Errors
+/// When git fails.
+pub fn of_order(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+) -> Result<Vec<Danger>, Problem> {
+    let order = record.order.as_ref().filter(|it| it.hold.is_some() && it.copies.is_empty());
+    let Some(order) = order else { return Ok(Vec::new()) };
+    let present = record.before_order(OrderStage::Open);
+    let mut all = releases::load(&scope.cx.state, scope.name()).into_iter();
+    let Some(ordered) = all.find(|it| it.id == order.release) else { return Ok(Vec::new()) };
+    if !present.attempts.is_empty() || present.services().count() != ordered.services().count() {
+        return Ok(Vec::new());
+    }
+    let mut found = BTreeMap::new();
+    for (key, old) in ordered.services() {
+        let is_alike = |now: &&ServiceRecord| {
+            now.replicas == old.replicas
+                && ServiceRecord { files: old.files.clone(), ..(*now).clone() }.runs_as(old)
+        };
+        let Some(now) = present.service(&key).filter(is_alike) else { return Ok(Vec::new()) };
+        let mounts = old.files.keys().chain(now.files.keys());
+        let differing = mounts.filter(|path| old.files.get(*path) != now.files.get(*path));
+        let differing = BTreeSet::from_iter(differing.cloned());
+        for change in differences(scope, old.files_commit(&ordered.commit), &differing)? {
+            match change.written {
+                Some(Written::Kept) => {}
+                Some(_) if !target.git_wins.contains_key(&change.path) => {
+                    found.insert(
+                        change.path.clone(),
+                        danger_of(scope, target, Conflict::of(&change)),
+                    );
+                }
+                Some(_) | None => return Ok(Vec::new()),
+            }
+        }
+    }
+    Ok(found.into_values().collect())
+}
+
+/// Lists the files below some `mounts` that differ from a `commit`; none if that is gone.
+///
+/// # Errors
+/// When git fails.
+pub fn differences(
+    scope: RunScope<'_>,
+    commit: &str,
+    mounts: &BTreeSet<String>,
+) -> Result<Vec<Move>, Problem> {
+    if commit.is_empty() || mounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Some(commit) = scope.cx.git.commit(commit)? else { return Ok(Vec::new()) };
+    let mut all = scope.cx.worktree.diff().compare_with(&commit)?;
+    all.retain(|change| overlaps(mounts, &change.path));
+    Ok(all)
 }
 
 /// The compose services that mount a file.
-fn users_of(target: &Target, path: &str) -> BTreeSet<ServiceKey> {
+pub fn users_of(target: &Target, path: &str) -> BTreeSet<ServiceKey> {
     // `Unmoved` is only used as a set of paths here, which also matches a mounted parent folder.
     let file = Unmoved([path.to_owned()].into());
     let users = target.desired.services().filter(|(_, declared)| file.touches_any(&declared.files));

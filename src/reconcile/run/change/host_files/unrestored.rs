@@ -1,0 +1,94 @@
+//! Names the tracked files that a rollback leaves otherwise than the old version had them. Changes
+//! nothing.
+
+use std::collections::BTreeMap;
+
+use chrono::{DateTime, Utc};
+
+use super::writable_mounts;
+use crate::decide::plan::ServiceKey;
+use crate::git::Written;
+use crate::problem::{FILE_NOT_RESTORED, Problem};
+use crate::reconcile::report::{Outcome, ServiceReport};
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::files::{git_wins, written_files};
+use crate::stacks::source::target::short;
+use crate::state::host_files::HostFiles;
+use crate::state::{Record, ServiceRecord};
+use crate::text::list::join_first;
+use crate::text::sanitize::shell_word;
+
+/// Warns of those files for the `returning` versions. It comes after the move, and before they start.
+///
+/// # Errors
+/// When git fails.
+pub fn tell(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    returning: &BTreeMap<ServiceKey, ServiceRecord>,
+    known: &mut HostFiles,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let (top, name) = (scope.top(), scope.name());
+    for (key, version) in returning {
+        let (commit, entry) = (version.files_commit(&record.commit), known.find(key, version));
+        let is_back = |path: &str| {
+            entry.as_ref().is_some_and(|it| it.is_restored && it.content(path).is_some())
+        };
+        let is_old = |path: &str| {
+            let modified = top.join(path).symlink_metadata().and_then(|it| it.modified());
+            let both = modified.ok().map(DateTime::<Utc>::from).zip(entry.as_ref());
+            both.is_some_and(|(modified, entry)| modified <= entry.at)
+        };
+        let changes = written_files::differences(scope, commit, &writable_mounts(version, top))?;
+        let mut reset = entry.as_ref().map(|it| it.written.clone()).unwrap_or_default();
+        reset.retain(|path| !is_back(path) && changes.iter().all(|it| it.path != *path));
+        let mut staying = Vec::new();
+        for change in changes.iter().filter(|it| it.written.is_some() && !is_back(&it.path)) {
+            if change.written != Some(Written::Kept) || !is_old(&change.path) {
+                staying.push(change.path.clone());
+            }
+        }
+        let mut warn = |paths: &[String], what: &str, way: String| {
+            let Some(first) = paths.first() else { return };
+            let offer = git_wins::offer(&plan.target.stacks, top, first);
+            let offer =
+                if plan.target.git_wins.contains_key(first) { "" } else { &format!("; {offer}") };
+            let message = format!("{} {what}; {way}{offer}", join_first(paths, ", "));
+            if report.warnings.iter().all(|it| it.message != message) {
+                log::warn!("{name}: {message}");
+                report.warn(Problem::setup(FILE_NOT_RESTORED.cause(), message, "see the message"));
+            }
+        };
+        let words = Vec::from_iter(staying.iter().map(shell_word)).join(" ");
+        let way = format!(
+            "to get git's content of that release, stop {} during a `renew pause {name}`, run `git -C {} \
+             restore --source={} -- {words}`, and resume",
+            key.service,
+            shell_word(top),
+            short(commit)
+        );
+        warn(
+            &staying,
+            "did not go back, since a container has written there after the change began",
+            way,
+        );
+        let way = "`renew status` shows the saved commit that has that".to_owned();
+        warn(
+            &Vec::from_iter(reset),
+            "went back to git's content, and not to what this host had written",
+            way,
+        );
+    }
+    Ok(())
+}
+
+/// Adds those files to the error of a rollback that has failed, since they may well be its cause.
+pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
+    let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) else { return };
+    for warning in report.warnings.iter().filter(|it| it.cause == FILE_NOT_RESTORED.cause()) {
+        error.message += &format!("; {}", warning.message);
+    }
+}

@@ -1,0 +1,203 @@
+//! Keeps a renamed compose service from starting empty unasked. Changes nothing.
+//!
+//! Suppose that a commit renames `db` to `postgres`, or moves it to another stack, and that its data lies
+//! in the image's `VOLUME`. Compose passes an anonymous volume on only under the same name. So the start
+//! of the *heir*, a new compose service with an image of the same name, is refused. The *dropped* one
+//! stays in its release meanwhile, and the changes that are tied to either wait.
+//!
+//! The two may belong to different services, whose runs come in any order. So each run looks for the
+//! other half itself, and only the record of the heir's service has the consent.
+
+use std::path::Path;
+
+use super::versions::Versions;
+use super::{Target, tied};
+use crate::decide::effective_version::{Waiter, Why};
+use crate::decide::needs::Keys;
+use crate::decide::plan::{Danger, DangerKind, ServiceKey};
+use crate::decide::version::name_and_tag;
+use crate::docker::engine::{Container, State};
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::sites::others::OthersInGit;
+use crate::reconcile::snapshots::places::folder_of;
+use crate::stacks::model::storage::data::{Data, is_anonymous};
+use crate::stacks::stack::Stack;
+use crate::state::Record;
+use crate::sys::disk::files::Files;
+
+/// The depth to which a volume is searched for a file. One with deeper folders has data.
+const DEPTH_MAX: u8 = 4;
+
+/// An anonymous volume with data, in a running container that git has dropped.
+struct LeftVolume {
+    key: ServiceKey,
+    /// The name of its image, without registry and tag.
+    program: String,
+    volume: String,
+    /// Its path in the container.
+    target: String,
+}
+
+/// A compose service that git declares, and that has never run.
+struct Heir {
+    key: ServiceKey,
+    program: String,
+}
+
+impl Target {
+    /// Finds the refusals of this service's heirs, and adds the waits that follow from any heir.
+    pub(super) fn guard_renamed_data(
+        &mut self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &Observation,
+        exempt: Keys,
+    ) -> Result<(), Problem> {
+        let mut heirs = heirs_in(&self.stacks.list, record, &observation.containers);
+        heirs.retain(|it| self.desired.former_key(&it.key).is_none());
+        let drops_any = record.services().any(|(key, _)| !self.stacks.declares_in(&key));
+        self.abandoned.clear();
+        if heirs.is_empty() && !drops_any || self.stacks.fallen_back.is_some() {
+            return Ok(());
+        }
+        let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+        // Each compose service that has to stay as it is, with the heir that is refused.
+        let mut roots = Vec::new();
+        for left in self.left_volumes(scope, record, &heirs, &containers)? {
+            let is_own = record.service(&left.key).is_some();
+            for heir in heirs.iter().filter(|it| it.program == left.program) {
+                let danger = left.danger(&heir.key);
+                if !record.accepted.contains(&danger.fingerprint) {
+                    roots.push((heir.key.clone(), heir.key.service.clone()));
+                    roots.extend(is_own.then(|| (left.key.clone(), heir.key.service.clone())));
+                }
+                self.abandoned.push(danger);
+            }
+            let elsewhere = is_own.then(|| refused_elsewhere(scope, &left, &containers)).flatten();
+            roots.extend(elsewhere.map(|heir| (left.key.clone(), heir)));
+        }
+        let Some((_, heir)) = roots.first() else { return Ok(()) };
+        let why = Why::EmptyHeir(heir.clone());
+        let roots = Keys::from_iter(roots.into_iter().map(|(key, _)| key));
+        let Target { stacks, desired, waiting, .. } = self;
+        let at = Versions { scope, stacks, desired, observation, exempt };
+        // An heir gets no wait, which would hide its refusal.
+        let is_heir = |key: &ServiceKey| roots.contains(key) && record.service(key).is_none();
+        for waiter in tied::to_refusal(&at, &roots)? {
+            if !matches!(&waiter, Waiter::ComposeService(key) | Waiter::ImageOf(key) if is_heir(key))
+            {
+                waiting.add(waiter, why.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the volumes that this service leaves behind, and those of others that its `heirs` would lack.
+    fn left_volumes(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        heirs: &[Heir],
+        containers: &[Container],
+    ) -> Result<Vec<LeftVolume>, Problem> {
+        let (cx, mut found) = (scope.cx, Vec::new());
+        let has_volume = |it: &&Container| {
+            matches!(it.state, State::Running | State::Restarting | State::Paused)
+                && it.mounts.iter().any(|mount| is_anonymous(&mount.name))
+        };
+        for container in containers.iter().filter(has_volume) {
+            let key = container.key();
+            let is_renamed_project = self.stacks.renamed.iter().any(|it| it.leaves(&key));
+            if self.stacks.declares_in(&key) || is_renamed_project {
+                continue;
+            }
+            let owners = cx.worktree.ownership().recorded_owners(&key).to_vec();
+            let theirs =
+                || owners.iter().find_map(|it| cx.state.record(it).ok()?.service(&key).cloned());
+            let Some(past) = record.service(&key).cloned().or_else(theirs) else { continue };
+            let program = name_and_tag(&past.image).0.to_owned();
+            let matters =
+                record.service(&key).is_some() || heirs.iter().any(|it| it.program == program);
+            if !matters || cx.is_declared(&key) {
+                continue;
+            }
+            for mount in container.mounts.iter().filter(|it| is_anonymous(&it.name)) {
+                let folder = folder_of(cx.clients.engine()?, &Data::Volume(mount.name.clone()))?;
+                if has_data(&folder, DEPTH_MAX) {
+                    let (volume, target) = (mount.name.clone(), mount.destination.clone());
+                    found.push(LeftVolume {
+                        key: key.clone(),
+                        program: program.clone(),
+                        volume,
+                        target,
+                    });
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl LeftVolume {
+    fn danger(&self, heir: &ServiceKey) -> Danger {
+        let LeftVolume { key, volume, target, .. } = self;
+        let (old, project) = (&key.service, &key.project);
+        Danger {
+            kind: DangerKind::MountMoved,
+            project: heir.project.clone(),
+            services: [heir.service.clone()].into(),
+            topology: String::new(),
+            description: format!(
+                "it would start without the data that {old} of project {project} has at {target}, in the \
+                 anonymous volume {volume}"
+            ),
+            way_out: "keep the old name and stack, or copy the data to a named volume; or if it is not needed"
+                .to_owned(),
+            fingerprint: format!("mount_moved {}/{} without {volume}", heir.project, heir.service),
+        }
+    }
+}
+
+/// The compose services of some `stacks` that have neither an entry in the `record` nor a container.
+fn heirs_in(stacks: &[Stack], record: &Record, containers: &[Container]) -> Vec<Heir> {
+    let mut heirs = Vec::new();
+    for model in stacks.iter().map(Stack::model) {
+        for (name, definition) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
+            let key = ServiceKey::new(model.project(), name);
+            if record.service(&key).is_none() && !containers.iter().any(|it| it.belongs_to(&key)) {
+                let program = name_and_tag(&model.image(name, definition)).0.to_owned();
+                heirs.push(Heir { key, program });
+            }
+        }
+    }
+    heirs
+}
+
+/// Names an heir in another service that nobody has allowed to start without a `left` volume.
+fn refused_elsewhere(
+    scope: RunScope<'_>,
+    left: &LeftVolume,
+    containers: &[Container],
+) -> Option<String> {
+    for (other, stacks) in OthersInGit::default().all_stacks(scope) {
+        let record = scope.cx.state.record(other.name.as_str()).unwrap_or_default();
+        let is_refused = |heir: &Heir| {
+            heir.program == left.program
+                && !record.accepted.contains(&left.danger(&heir.key).fingerprint)
+        };
+        if let Some(heir) = heirs_in(stacks, &record, containers).into_iter().find(is_refused) {
+            return Some(format!("{} of {}", heir.key.service, other.name));
+        }
+    }
+    None
+}
+
+/// Returns false only if a `folder` is seen to hold nothing but empty folders.
+fn has_data(folder: &Path, depth: u8) -> bool {
+    let Ok(entries) = Files::OWN.list(folder) else { return true };
+    entries
+        .iter()
+        .any(|it| depth == 0 || it.is_symlink() || !it.is_dir() || has_data(it, depth - 1))
+}

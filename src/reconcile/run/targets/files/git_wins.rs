@@ -1,0 +1,71 @@
+//! The files that `git_wins` in `x-renew` calls configuration, although a container writes them.
+//! Changes nothing.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::config::stack_settings::{Block, listed_files};
+use crate::decide::needs::Keys;
+use crate::decide::plan::ServiceKey;
+use crate::stacks::model::storage::mounts::writable_by;
+use crate::stacks::model::{Model, inside};
+use crate::stacks::stack::Stacks;
+use crate::state::Record;
+use crate::sys::disk::fs::real;
+use crate::text::sanitize::shell_word;
+
+/// The compose services that can write each such file, by its path in the repository.
+pub type Writers = BTreeMap<String, Keys>;
+
+/// Finds the listed files that git's version of a compose service, or its release, can write.
+pub fn writers(stacks: &Stacks, record: &Record, top: &Path) -> Writers {
+    let mut writers = Writers::new();
+    for stack in &stacks.list {
+        let model = stack.model();
+        let is_own = |block: &&Block| {
+            block.only_for.as_ref().is_none_or(|own| model.services().any(|it| own.contains(it.0)))
+        };
+        for listed in record.settings.latest.iter().filter(is_own).flat_map(listed_files) {
+            let place = real(&stack.folder(top).join(listed));
+            let Some(path) = place.to_str().and_then(|it| inside(it, top)) else { continue };
+            let can_write = |model: Model<'_>, definition: &Value| {
+                writable_by(model, definition).iter().any(|source| place.starts_with(source))
+            };
+            let mut keys = Keys::new();
+            for model in stacks.list.iter().map(|it| it.model()) {
+                let declared = model.services().filter(|(_, it)| can_write(model, it));
+                keys.extend(declared.map(|(name, _)| ServiceKey::new(model.project(), name)));
+            }
+            for (key, past) in record.services() {
+                let wrote = can_write(Model::new(&past.definition), &past.definition["service"]);
+                keys.extend(wrote.then_some(key));
+            }
+            writers.extend((!keys.is_empty()).then_some((path, keys)));
+        }
+    }
+    writers
+}
+
+/// Offers the line that makes a configuration of the file at `path`, for the stack that mounts it.
+pub fn offer(stacks: &Stacks, top: &Path, path: &str) -> String {
+    let place = top.join(path);
+    let mounting = stacks.list.iter().find(|stack| {
+        let model = stack.model();
+        model.services().flat_map(|(_, it)| writable_by(model, it)).any(|it| place.starts_with(it))
+    });
+    let folder = mounting.or(stacks.list.first()).map_or(top.to_owned(), |it| it.folder(top));
+    let steps = folder.ancestors().enumerate();
+    let mut relative = steps.filter_map(|(up, above)| {
+        Some(Path::new(&"../".repeat(up)).join(place.strip_prefix(above).ok()?))
+    });
+    let listed = relative.next().unwrap_or(place.clone()).to_string_lossy().into_owned();
+    // A path that a shell takes as one word is plain in YAML too, unless it has a comma.
+    let is_plain = shell_word(&listed) == listed && !listed.contains([',', ':']);
+    let listed = if is_plain { listed } else { Value::from(listed).to_string() };
+    format!(
+        "if it is mere configuration, `x-renew: {{git_wins: [{listed}]}}` lets commits and rollbacks \
+         replace it, but never list keys or a database there"
+    )
+}
