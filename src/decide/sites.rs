@@ -1,17 +1,14 @@
 //! A *site* is a host name with a path, which this host's reverse proxy serves. This module reads
 //! the address of one, and `reply` says what counts as an answer.
 
+mod origin;
 mod reply;
 
 use std::fmt;
 
 use crate::text::url::UrlParts;
+pub(crate) use origin::{HTTP_PORT, HTTPS_PORT, Origin};
 pub(crate) use reply::{Destination, Pace, Precedent, Reply, Screen};
-
-/// The port on which a proxy serves https.
-pub(crate) const HTTPS_PORT: u16 = 443;
-/// The port on which it serves plain http.
-pub(crate) const HTTP_PORT: u16 = 80;
 
 /// The characters that stand in a request as they are, beside letters and digits (RFC 3986).
 const PLAIN_IN_PATH: &[u8] = b"-._~!$&'()*+,;=:@/?%";
@@ -25,25 +22,6 @@ pub(crate) struct Site {
     path: String,
     /// `None` if its author has named neither, as in a label.
     origin: Option<Origin>,
-}
-
-/// The protocol and the port with which a site is asked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Origin {
-    Https(u16),
-    Http(u16),
-}
-
-impl Origin {
-    pub fn port(self) -> u16 {
-        let (Origin::Https(port) | Origin::Http(port)) = self;
-        port
-    }
-
-    /// Returns true for the ports 443 and 80, on which any container of the host may be asked.
-    pub fn is_of_proxy(self) -> bool {
-        [HTTPS_PORT, HTTP_PORT].contains(&self.port())
-    }
 }
 
 impl Site {

@@ -8,7 +8,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{HTTP_PORT, HTTPS_PORT, Origin};
+use super::origin::{HTTP_PORT, HTTPS_PORT, Origin};
 
 /// The status under which a demand for a certificate is stored. nginx uses it so, and never sends it.
 const CERTIFICATE_STATUS: u16 = 496;

@@ -13,11 +13,7 @@ impl News<'_> {
     pub(super) fn add_asides(&mut self, service: &str, details: &RunDetails<'_>) {
         // The first line is the one that has the change, whether that has stayed or not.
         if let Some(line) = self.lines.first_mut() {
-            for warning in details.change_warnings.iter().map(|it| hide(it)) {
-                if !line.msg.contains(&warning) {
-                    line.msg += &format!("; {warning}");
-                }
-            }
+            details.change_warnings.iter().for_each(|it| line.msg += &format!("; {}", hide(it)));
         }
         // A request for approval names only the changes that need it.
         let is_told = |aside: &Aside| {

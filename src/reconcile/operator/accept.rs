@@ -15,6 +15,7 @@ use crate::reconcile::context::Context;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::run::resolve_only;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::consent::unplanned_dangers;
 use crate::reconcile::run::targets::files::written_files;
 use crate::reconcile::run::targets::networks;
 use crate::secrets::{self, hide};
@@ -107,7 +108,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let memory = target.stacks.memory(&observation.record);
     let actions = wanted(&target.desired, &memory, &observation.observed);
     let mut found = dangers(&target.desired, &memory, &observation.observed);
-    found.extend(target.own_dangers(scope));
+    found.extend(unplanned_dangers(scope, &target));
     found.extend(written_files::of_order(scope, &target, &record)?);
     // A rollback may have left a change of a network undone, which the record does not show.
     let left = actions

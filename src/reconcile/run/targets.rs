@@ -32,7 +32,9 @@ mod listed_ids;
 mod needed;
 pub mod networks;
 mod observed_waits;
+pub mod other_services;
 pub mod predecessors;
+mod repaired;
 pub mod settings;
 pub mod settled;
 pub mod started_by_hand;
@@ -127,11 +129,6 @@ impl Target {
         }
         refuse_for(&mut actions, &self.abandoned, &self.desired, &memory);
         actions
-    }
-
-    /// The refusals that the planner does not know, accepted or not.
-    pub fn own_dangers(&self, scope: RunScope<'_>) -> Vec<Danger> {
-        [files::written_files::dangers(scope, self), self.abandoned.clone()].concat()
     }
 
     /// Extends each description of a refusal in `text` by details that the planner does not have:
@@ -257,7 +254,9 @@ impl Target {
             if self.choose_fallback(scope, record, Some(&seen))? {
                 continue;
             }
-            reloading::rule_out(scope, self, &seen)?;
+            let keys = reloading::ruled_out(scope, &self.git_wins, &self.desired, &seen)?;
+            reloading::recreate(&mut self.desired, &keys);
+            self.fallback.iter_mut().for_each(|it| reloading::recreate(&mut it.desired, &keys));
             self.question.enter(&self.decision, &mut seen.record);
             self.network_facts =
                 networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
@@ -321,6 +320,30 @@ impl Target {
             }
         }
         self.waiting.add(Waiter::All, why.clone());
+    }
+
+    /// Exempts the compose services with an `unfinished` change from a wait of the whole service,
+    /// by giving each of the others a wait of its own. For example, a window that closes must not
+    /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
+    fn exempt_unfinished(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
+        // Nothing is exempt if the target is unreadable, or the run only heals during a build.
+        let why = match self.waiting.of_all() {
+            None | Some(Why::Unusable(_)) => return Ok(()),
+            Some(Why::Build) if !scope.is_rollback() => return Ok(()),
+            Some(why) => why.clone(),
+        };
+        let finishing = unfinished::finishing(scope, &self.desired, record)?;
+        if finishing.is_empty() {
+            return Ok(());
+        }
+        self.waiting.remove(&Waiter::All, &why);
+        let recorded = record.services().map(|(key, _)| key);
+        let declared = self.desired.services().map(|(key, _)| key);
+        for key in recorded.chain(declared).filter(|key| !finishing.contains(key)) {
+            self.waiting.add(Waiter::ComposeService(key), why.clone());
+        }
+        self.read_desired(scope);
+        Ok(())
     }
 
     /// Derives `desired` from the stacks, and marks the mounts that expose renew's directories.

@@ -13,7 +13,7 @@
 //! files (tracked, but changed in a writable mount) and *formerly tracked* ones (taken out of git).
 //! Such a file is *contested* if the target has other content for it.
 
-mod going_back;
+pub(crate) mod going_back;
 mod local_work;
 mod untracking;
 

@@ -37,6 +37,7 @@ use crate::reconcile::run::targets::files::{shared_files, stack_files};
 use crate::stacks::source::path_owners::{covers, overlaps};
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::source::worktree::Moving;
+use crate::stacks::source::worktree::going_back;
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::Record;
 use crate::state::record::pending::StackFiles;
@@ -178,7 +179,13 @@ fn move_back(
     }
     for (commit, paths) in by_commit {
         if !commit.is_empty() && !paths.is_empty() {
-            scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
+            going_back::move_back(
+                &scope.cx.worktree,
+                scope.service,
+                &paths,
+                commit,
+                refuse_redirected_mounts,
+            )?;
         }
     }
     Ok(())
@@ -216,7 +223,13 @@ fn move_stacks_back(
         let has_moved_early = paths.iter().any(|path| !unmoved.touches(path));
         let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
         if are_worth_restoring && (has_moved_early || may_be_edited) {
-            scope.cx.worktree.move_back(scope.service, paths, commit, refuse_redirected_mounts)?;
+            going_back::move_back(
+                &scope.cx.worktree,
+                scope.service,
+                paths,
+                commit,
+                refuse_redirected_mounts,
+            )?;
         }
     }
     Ok(())
@@ -234,7 +247,13 @@ fn repair_waiting(
         let Some(past) = record.service(&container.key()) else { continue };
         let (commit, paths) = (past.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
         if !commit.is_empty() && !paths.is_empty() && !scope.service.is_observed() {
-            scope.cx.worktree.move_back(scope.service, &paths, commit, refuse_redirected_mounts)?;
+            going_back::move_back(
+                &scope.cx.worktree,
+                scope.service,
+                &paths,
+                commit,
+                refuse_redirected_mounts,
+            )?;
         }
     }
     Ok(())

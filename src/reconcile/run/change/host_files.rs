@@ -13,7 +13,7 @@
 
 mod unrestored;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::Path;
 
@@ -31,12 +31,11 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::files::written_files;
+use crate::reconcile::run::targets::files::written_files::{self, writable_mounts};
 use crate::reconcile::snapshots::members::is_of_release;
-use crate::stacks::model::storage::mounts::writable_by;
-use crate::stacks::model::{Model, inside};
-use crate::stacks::source::path_owners::{covers, overlaps};
+use crate::stacks::source::path_owners::covers;
 use crate::stacks::source::unmoved::Unmoved;
+use crate::stacks::source::worktree::going_back;
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::host_files::{HostFiles, ReplacedVersion};
 use crate::state::{OrderStage, Record, ServiceRecord, releases};
@@ -155,14 +154,6 @@ impl Exchange {
         }
         due
     }
-}
-
-/// The writable mounts of a `version` that have tracked files, as paths of the repository.
-fn writable_mounts(version: &ServiceRecord, top: &Path) -> BTreeSet<String> {
-    let sources = writable_by(Model::new(&version.definition), &version.definition["service"]);
-    let tracked = BTreeSet::from_iter(version.files.keys().cloned());
-    let paths = sources.iter().filter_map(|source| inside(source.to_str()?, top));
-    paths.filter(|path| overlaps(&tracked, path)).collect()
 }
 
 /// The compose services that have to stop because the move will replace a file. Those are the writers of
@@ -308,7 +299,13 @@ fn restore(scope: RunScope<'_>, path: &str, content: &[u8], commit: &str) -> Res
         return Ok(());
     }
     let paths = [path.to_owned()].into();
-    cx.worktree.reset_written(scope.service, &paths, commit, refuse_redirected_mounts)?;
+    going_back::reset_written(
+        &cx.worktree,
+        scope.service,
+        &paths,
+        commit,
+        refuse_redirected_mounts,
+    )?;
     let write = || {
         if !has_it()? {
             cx.git.files().write(&top.join(path), content)?;

@@ -43,6 +43,7 @@ use crate::reconcile::run::ports::Ports;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::data_record;
 use crate::reconcile::run::targets::consent;
+use crate::reconcile::run::targets::consent::unplanned_dangers;
 use crate::reconcile::run::targets::files::{shared_files, written_files};
 use crate::reconcile::snapshots::delete_unused;
 use crate::reconcile::verify::{Verdict, Verdicts};
@@ -104,7 +105,7 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
     // refusals to replace tracked files which were written on this host.
-    let mut own = target.own_dangers(scope);
+    let mut own = unplanned_dangers(scope, target);
     own.extend(written_files::of_order(scope, target, &new).unwrap_or_default());
     new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, own);
     number_release(scope, plan, old, applied, &mut new);

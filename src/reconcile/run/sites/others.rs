@@ -7,15 +7,14 @@ use chrono::{DateTime, Utc};
 
 use crate::config::Service;
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Changes, Desired, ServiceKey};
+use crate::decide::plan::{Desired, ServiceKey};
 use crate::decide::sites::Site;
 use crate::docker::engine::Container;
 use crate::reconcile::run::behind::behind_in;
 use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::run::targets::other_services;
+pub use crate::reconcile::run::targets::other_services::all;
 use crate::reconcile::sites::named;
-use crate::secrets;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::secrets::of_service;
 use crate::stacks::stack::{Stack, Stacks};
 use crate::state::runs::compared::Compared;
 use crate::state::{History, Record, Release, StateDir, releases};
@@ -93,20 +92,9 @@ impl OthersInGit {
     /// Resolves another service at the target commit, at most once. One that does not resolve will
     /// not change.
     fn resolve(&mut self, scope: RunScope<'_>, other: &Service) -> Option<&(Stacks, Desired)> {
-        let cx = scope.cx;
-        let resolve = || {
-            secrets::know(of_service(other));
-            let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients).ok()?;
-            let desired = read_desired(&stacks, other, cx.git.top(), &Changes::Allowed);
-            stacks.fallen_back.is_none().then_some((stacks, desired))
-        };
+        let resolve = || other_services::resolve(scope, other);
         self.0.entry(other.name.to_string()).or_insert_with(resolve).as_ref()
     }
-}
-
-/// The services of this host, apart from that of the run.
-pub fn all(scope: RunScope<'_>) -> impl Iterator<Item = &Service> {
-    scope.cx.config.here().filter(move |other| other.name.as_str() != scope.name())
 }
 
 /// Finds the other service whose release has a compose service, and its record.

@@ -11,16 +11,14 @@
 use std::path::Path;
 
 use super::versions::Versions;
-use super::{Target, tied};
-use crate::decide::effective_version::{Waiter, Why};
+use super::{other_services, tied};
+use crate::decide::effective_version::{WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
 use crate::decide::version::name_and_tag;
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::snapshots::places::folder_of;
 use crate::stacks::model::storage::data::{Data, is_anonymous};
 use crate::stacks::stack::Stack;
@@ -46,98 +44,95 @@ struct Heir {
     program: String,
 }
 
-impl Target {
-    /// Finds the refusals of this service's heirs, and adds the waits that follow from any heir.
-    pub(super) fn guard_renamed_data(
-        &mut self,
-        scope: RunScope<'_>,
-        record: &Record,
-        observation: &Observation,
-        exempt: Keys,
-    ) -> Result<(), Problem> {
-        let mut heirs = heirs_in(&self.stacks.list, record, &observation.containers);
-        heirs.retain(|it| self.desired.former_key(&it.key).is_none());
-        let drops_any = record.services().any(|(key, _)| !self.stacks.declares_in(&key));
-        self.abandoned.clear();
-        if heirs.is_empty() && !drops_any || self.stacks.fallen_back.is_some() {
-            return Ok(());
-        }
-        let containers = scope.cx.clients.engine()?.all_compose_containers()?;
-        // Each compose service that has to stay as it is, with the heir that is refused.
-        let mut roots = Vec::new();
-        for left in self.left_volumes(scope, record, &heirs, &containers)? {
-            let is_own = record.service(&left.key).is_some();
-            for heir in heirs.iter().filter(|it| it.program == left.program) {
-                let danger = left.danger(&heir.key);
-                if !record.accepted.contains(&danger.fingerprint) {
-                    roots.push((heir.key.clone(), heir.key.service.clone()));
-                    roots.extend(is_own.then(|| (left.key.clone(), heir.key.service.clone())));
-                }
-                self.abandoned.push(danger);
-            }
-            let elsewhere = is_own.then(|| refused_elsewhere(scope, &left, &containers)).flatten();
-            roots.extend(elsewhere.map(|heir| (left.key.clone(), heir)));
-        }
-        let Some((_, heir)) = roots.first() else { return Ok(()) };
-        let why = Why::EmptyHeir(heir.clone());
-        let roots = Keys::from_iter(roots.into_iter().map(|(key, _)| key));
-        let Target { stacks, desired, waiting, .. } = self;
-        let at = Versions { scope, stacks, desired, observation, exempt };
-        // An heir gets no wait, which would hide its refusal.
-        let is_heir = |key: &ServiceKey| roots.contains(key) && record.service(key).is_none();
-        for waiter in tied::to_refusal(&at, &roots)? {
-            if !matches!(&waiter, Waiter::ComposeService(key) | Waiter::ImageOf(key) if is_heir(key))
-            {
-                waiting.add(waiter, why.clone());
-            }
-        }
-        Ok(())
+/// Returns the refusals of this service's heirs, accepted or not, and adds the waits that follow from any
+/// heir.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn guard(
+    at: &Versions<'_>,
+    record: &Record,
+    waiting: &mut WaitList,
+) -> Result<Vec<Danger>, Problem> {
+    let Versions { scope, stacks, desired, observation, .. } = *at;
+    let mut heirs = heirs_in(&stacks.list, record, &observation.containers);
+    heirs.retain(|it| desired.former_key(&it.key).is_none());
+    let drops_any = record.services().any(|(key, _)| !stacks.declares_in(&key));
+    let mut dangers = Vec::new();
+    if heirs.is_empty() && !drops_any || stacks.fallen_back.is_some() {
+        return Ok(dangers);
     }
+    let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+    // Each compose service that has to stay as it is, with the heir that is refused.
+    let mut roots = Vec::new();
+    for left in left_volumes(at, record, &heirs, &containers)? {
+        let is_own = record.service(&left.key).is_some();
+        for heir in heirs.iter().filter(|it| it.program == left.program) {
+            let danger = left.danger(&heir.key);
+            if !record.accepted.contains(&danger.fingerprint) {
+                roots.push((heir.key.clone(), heir.key.service.clone()));
+                roots.extend(is_own.then(|| (left.key.clone(), heir.key.service.clone())));
+            }
+            dangers.push(danger);
+        }
+        let elsewhere = is_own.then(|| refused_elsewhere(scope, &left, &containers)).flatten();
+        roots.extend(elsewhere.map(|heir| (left.key.clone(), heir)));
+    }
+    let Some((_, heir)) = roots.first() else { return Ok(dangers) };
+    let why = Why::EmptyHeir(heir.clone());
+    let roots = Keys::from_iter(roots.into_iter().map(|(key, _)| key));
+    // An heir gets no wait, which would hide its refusal.
+    let is_heir = |key: &ServiceKey| roots.contains(key) && record.service(key).is_none();
+    for waiter in tied::to_refusal(at, &roots)? {
+        if !matches!(&waiter, Waiter::ComposeService(key) | Waiter::ImageOf(key) if is_heir(key)) {
+            waiting.add(waiter, why.clone());
+        }
+    }
+    Ok(dangers)
+}
 
-    /// Finds the volumes that this service leaves behind, and those of others that its `heirs` would lack.
-    fn left_volumes(
-        &self,
-        scope: RunScope<'_>,
-        record: &Record,
-        heirs: &[Heir],
-        containers: &[Container],
-    ) -> Result<Vec<LeftVolume>, Problem> {
-        let (cx, mut found) = (scope.cx, Vec::new());
-        let has_volume = |it: &&Container| {
-            matches!(it.state, State::Running | State::Restarting | State::Paused)
-                && it.mounts.iter().any(|mount| is_anonymous(&mount.name))
-        };
-        for container in containers.iter().filter(has_volume) {
-            let key = container.key();
-            let is_renamed_project = self.stacks.renamed.iter().any(|it| it.leaves(&key));
-            if self.stacks.declares_in(&key) || is_renamed_project {
-                continue;
-            }
-            let owners = cx.worktree.ownership().recorded_owners(&key).to_vec();
-            let theirs =
-                || owners.iter().find_map(|it| cx.state.record(it).ok()?.service(&key).cloned());
-            let Some(past) = record.service(&key).cloned().or_else(theirs) else { continue };
-            let program = name_and_tag(&past.image).0.to_owned();
-            let matters =
-                record.service(&key).is_some() || heirs.iter().any(|it| it.program == program);
-            if !matters || cx.is_declared(&key) {
-                continue;
-            }
-            for mount in container.mounts.iter().filter(|it| is_anonymous(&it.name)) {
-                let folder = folder_of(cx.clients.engine()?, &Data::Volume(mount.name.clone()))?;
-                if has_data(&folder, DEPTH_MAX) {
-                    let (volume, target) = (mount.name.clone(), mount.destination.clone());
-                    found.push(LeftVolume {
-                        key: key.clone(),
-                        program: program.clone(),
-                        volume,
-                        target,
-                    });
-                }
+/// Finds the volumes that this service leaves behind, and those of others that its `heirs` would lack.
+fn left_volumes(
+    at: &Versions<'_>,
+    record: &Record,
+    heirs: &[Heir],
+    containers: &[Container],
+) -> Result<Vec<LeftVolume>, Problem> {
+    let (cx, mut found) = (at.scope.cx, Vec::new());
+    let has_volume = |it: &&Container| {
+        matches!(it.state, State::Running | State::Restarting | State::Paused)
+            && it.mounts.iter().any(|mount| is_anonymous(&mount.name))
+    };
+    for container in containers.iter().filter(has_volume) {
+        let key = container.key();
+        let is_renamed_project = at.stacks.renamed.iter().any(|it| it.leaves(&key));
+        if at.stacks.declares_in(&key) || is_renamed_project {
+            continue;
+        }
+        let owners = cx.worktree.ownership().recorded_owners(&key).to_vec();
+        let theirs =
+            || owners.iter().find_map(|it| cx.state.record(it).ok()?.service(&key).cloned());
+        let Some(past) = record.service(&key).cloned().or_else(theirs) else { continue };
+        let program = name_and_tag(&past.image).0.to_owned();
+        let matters =
+            record.service(&key).is_some() || heirs.iter().any(|it| it.program == program);
+        if !matters || cx.is_declared(&key) {
+            continue;
+        }
+        for mount in container.mounts.iter().filter(|it| is_anonymous(&it.name)) {
+            let folder = folder_of(cx.clients.engine()?, &Data::Volume(mount.name.clone()))?;
+            if has_data(&folder, DEPTH_MAX) {
+                let (volume, target) = (mount.name.clone(), mount.destination.clone());
+                found.push(LeftVolume {
+                    key: key.clone(),
+                    program: program.clone(),
+                    volume,
+                    target,
+                });
             }
         }
-        Ok(found)
     }
+    Ok(found)
 }
 
 impl LeftVolume {
@@ -181,13 +176,15 @@ fn refused_elsewhere(
     left: &LeftVolume,
     containers: &[Container],
 ) -> Option<String> {
-    for (other, stacks) in OthersInGit::default().all_stacks(scope) {
+    for other in other_services::all(scope) {
+        let Some((stacks, _)) = other_services::resolve(scope, other) else { continue };
         let record = scope.cx.state.record(other.name.as_str()).unwrap_or_default();
         let is_refused = |heir: &Heir| {
             heir.program == left.program
                 && !record.accepted.contains(&left.danger(&heir.key).fingerprint)
         };
-        if let Some(heir) = heirs_in(stacks, &record, containers).into_iter().find(is_refused) {
+        if let Some(heir) = heirs_in(&stacks.list, &record, containers).into_iter().find(is_refused)
+        {
             return Some(format!("{} of {}", heir.key.service, other.name));
         }
     }

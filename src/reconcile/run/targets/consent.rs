@@ -12,6 +12,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::files::written_files;
 use super::networks::NetworkFacts;
 use super::versions::Versions;
 use super::{Target, listed_ids};
@@ -38,7 +39,7 @@ pub fn review(
     // `request` is an ID that renew has offered, and `given` a consent that a commit has given. A
     // danger is a refusal. `unplanned` has those that the planner does not know.
     let Consent { request, given, .. } = &record.pending.consent;
-    let mut unplanned = target.own_dangers(scope);
+    let mut unplanned = unplanned_dangers(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
         && unplanned.is_empty()
         && request.is_none()
@@ -91,6 +92,11 @@ pub fn review(
     record.accepted.extend(consent.given.iter().flat_map(|given| given.dangers.clone()));
     record.pending.consent = consent;
     record.accepted != before
+}
+
+/// The refusals that the planner does not know, accepted or not.
+pub fn unplanned_dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
+    [written_files::dangers(scope, target), target.abandoned.clone()].concat()
 }
 
 /// Updates the consent in the `new` record at the end of a run. A consent ends once none of its

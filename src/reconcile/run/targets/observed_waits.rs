@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::images::{start_outage, unpulled};
 use super::versions::Versions;
-use super::{Target, needed, predecessors, started_by_hand, tied, waits};
+use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
@@ -51,12 +51,12 @@ impl Target {
         let images = &mut observation.observed.images;
         unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
         let exempt = self.exempt(scope, record, &decision)?;
-        self.guard_renamed_data(scope, record, observation, exempt.clone())?;
-        if let Some(key) = started_by_hand::repaired_renew(scope, self, observation) {
-            self.waiting.add(Waiter::ComposeService(key), Why::Repaired);
-        }
         let Target { stacks, desired, question, waiting, .. } = self;
         let at = Versions { scope, stacks, desired, observation, exempt };
+        self.abandoned = abandoned::guard(&at, record, waiting)?;
+        if let Some(key) = repaired::own_compose_service(&at) {
+            waiting.add(Waiter::ComposeService(key), Why::Repaired);
+        }
         // Add the waits for approval.
         question.review(&at, waiting)?;
         for (waiter, why) in start_outage::waits(&at)? {
@@ -135,7 +135,7 @@ impl Target {
     ) -> Result<Keys, Problem> {
         let mut exempt: Keys = decision.going_back().cloned().collect();
         if scope.is_rollback() {
-            exempt.extend(self.finishing(scope, record)?);
+            exempt.extend(unfinished::finishing(scope, &self.desired, record)?);
         }
         Ok(exempt)
     }

@@ -1,16 +1,13 @@
 //! Takes files out of git's index and leaves them on disk, so that no checkout deletes them.
 //!
 //! This happens when the branch moves to a commit that removes and ignores a file such as `.env`,
-//! or removes a file that a container has written. It happens again in the rollback of a commit
-//! that has put such a *formerly tracked* file back into git.
+//! or removes a file that a container has written. Such a file is *formerly tracked*.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::Worktree;
 use super::local_work::name_files;
-use super::{MoveCheck, Worktree};
-use crate::config::Service;
 use crate::events::{self, Event};
-use crate::git::Move;
 use crate::git::worktree::untracking;
 use crate::problem::Problem;
 use crate::stacks::source::tree_diff::written::RemovedData;
@@ -82,41 +79,6 @@ impl Worktree<'_> {
         let changes = self.diff().moves_for(service);
         let contested = changes.iter().filter(|it| it.is_contested() || it.written.is_some());
         Unmoved(contested.map(|change| change.path.clone()).collect())
-    }
-
-    /// Takes formerly tracked `files` out of the index again, in a rollback.
-    ///
-    /// Suppose that a commit puts the host's `.env` back into git and then fails. The older commit
-    /// lacks the file, so the rollback would delete it. Untracking it keeps it on disk. If an older
-    /// renew has saved the host's content and replaced it with git's, that content is restored
-    /// first.
-    pub(super) fn untrack_again(
-        &self,
-        service: &Service,
-        files: &[&Move],
-        check: MoveCheck,
-    ) -> Result<(), Problem> {
-        let Some(repository) = self.repository.filter(|_| !files.is_empty()) else { return Ok(()) };
-        let stored = formerly_tracked_files::load(self.state);
-        // Group the files by the commit in which an older renew has saved their content
-        // (`saved_in`).
-        let mut by_commit: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-        for Move { path, .. } in files {
-            if let Some(commit) = stored.get(path).and_then(|file| file.saved_in.as_deref()) {
-                by_commit.entry(commit).or_default().insert(path.clone());
-            }
-        }
-        for (commit, paths) in by_commit {
-            // The saved content may have expired. Git's content is then better than no file.
-            if self.git.commit(commit)?.is_some() {
-                self.move_back(service, &paths, commit, check)?;
-            }
-        }
-        let paths = files.iter().map(|change| change.path.clone()).collect();
-        self.diff().forget();
-        repository.with_repair(&repository.lock()?, |git| {
-            untracking::untrack(git, &self.choice.target, &paths)
-        })
     }
 }
 

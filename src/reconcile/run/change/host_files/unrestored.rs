@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use super::writable_mounts;
 use crate::decide::plan::ServiceKey;
 use crate::git::Written;
 use crate::problem::{FILE_NOT_RESTORED, Problem};
@@ -42,7 +41,11 @@ pub fn tell(
             let both = modified.ok().map(DateTime::<Utc>::from).zip(entry.as_ref());
             both.is_some_and(|(modified, entry)| modified <= entry.at)
         };
-        let changes = written_files::differences(scope, commit, &writable_mounts(version, top))?;
+        let changes = written_files::differences(
+            scope,
+            commit,
+            &written_files::writable_mounts(version, top),
+        )?;
         let mut reset = entry.as_ref().map(|it| it.written.clone()).unwrap_or_default();
         reset.retain(|path| !is_back(path) && changes.iter().all(|it| it.path != *path));
         let mut staying = Vec::new();
@@ -57,9 +60,10 @@ pub fn tell(
             let offer =
                 if plan.target.git_wins.contains_key(first) { "" } else { &format!("; {offer}") };
             let message = format!("{} {what}; {way}{offer}", join_first(paths, ", "));
-            if report.warnings.iter().all(|it| it.message != message) {
-                log::warn!("{name}: {message}");
-                report.warn(Problem::setup(FILE_NOT_RESTORED.cause(), message, "see the message"));
+            let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, "see the message");
+            if !report.warnings.contains(&warning) {
+                log::warn!("{name}: {}", warning.message);
+                report.warn(warning);
             }
         };
         let words = Vec::from_iter(staying.iter().map(shell_word)).join(" ");
@@ -85,10 +89,10 @@ pub fn tell(
     Ok(())
 }
 
-/// Adds those files to the error of a rollback that has failed, since they may well be its cause.
+/// Moves those warnings into the error of a rollback that has failed, since they may well be its cause.
 pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
     let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) else { return };
-    for warning in report.warnings.iter().filter(|it| it.cause == FILE_NOT_RESTORED.cause()) {
+    for warning in report.warnings.extract_if(.., |it| it.cause == FILE_NOT_RESTORED.cause()) {
         error.message += &format!("; {}", warning.message);
     }
 }

@@ -4,24 +4,27 @@
 //! A container in a crash loop is not there to take a signal, and its next restart would count against
 //! the fix. A writer of a file under `git_wins` has to stop anyway, or it might overwrite git's content.
 
+use super::git_wins::Writers;
 use crate::decide::needs::Keys;
-use crate::decide::plan::FilesAction;
+use crate::decide::plan::{Desired, FilesAction};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::Target;
 
+/// Finds those compose services.
+///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn rule_out(
+pub fn ruled_out(
     scope: RunScope<'_>,
-    target: &mut Target,
+    git_wins: &Writers,
+    desired: &Desired,
     seen: &Observation,
-) -> Result<(), Problem> {
-    let mut keys = Keys::from_iter(target.git_wins.values().flatten().cloned());
+) -> Result<Keys, Problem> {
+    let mut keys = Keys::from_iter(git_wins.values().flatten().cloned());
     let mut signalled = Keys::new();
-    for (key, declared) in target.desired.services() {
+    for (key, declared) in desired.services() {
         let has_other_files =
             seen.record.service(&key).is_some_and(|it| it.files != declared.files);
         if has_other_files && matches!(declared.policy.files, FilesAction::Signal(_)) {
@@ -34,8 +37,12 @@ pub fn rule_out(
         let crashing = restarting.chain(looping).map(|it| it.key());
         keys.extend(crashing.filter(|key| signalled.contains(key)));
     }
-    let fallback = target.fallback.as_mut().map(|it| &mut it.desired);
-    for stack in fallback.into_iter().chain([&mut target.desired]).flat_map(|it| &mut it.stacks) {
+    Ok(keys)
+}
+
+/// Has changed files recreate the compose services with these `keys`.
+pub fn recreate(desired: &mut Desired, keys: &Keys) {
+    for stack in &mut desired.stacks {
         for key in keys.iter().filter(|key| key.project == stack.project) {
             let Some(policy) = stack.services.get_mut(&key.service).map(|it| &mut it.policy) else {
                 continue;
@@ -44,5 +51,4 @@ pub fn rule_out(
             policy.files = FilesAction::Recreate;
         }
     }
-    Ok(())
 }

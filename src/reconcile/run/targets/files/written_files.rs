@@ -4,6 +4,7 @@
 //! consented. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use super::{git_wins, stack_files};
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
@@ -11,6 +12,8 @@ use crate::git::{Move, Written};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::Target;
+use crate::stacks::model::storage::mounts::writable_by;
+use crate::stacks::model::{Model, inside};
 use crate::stacks::source::path_owners::overlaps;
 use crate::stacks::source::tree_diff::written::Conflict;
 use crate::stacks::source::unmoved::Unmoved;
@@ -120,4 +123,12 @@ pub fn users_of(target: &Target, path: &str) -> BTreeSet<ServiceKey> {
     let file = Unmoved([path.to_owned()].into());
     let users = target.desired.services().filter(|(_, declared)| file.touches_any(&declared.files));
     users.map(|(key, _)| key).collect()
+}
+
+/// The writable mounts of a `version` that have tracked files, as paths of the repository.
+pub fn writable_mounts(version: &ServiceRecord, top: &Path) -> BTreeSet<String> {
+    let sources = writable_by(Model::new(&version.definition), &version.definition["service"]);
+    let tracked = BTreeSet::from_iter(version.files.keys().cloned());
+    let paths = sources.iter().filter_map(|source| inside(source.to_str()?, top));
+    paths.filter(|path| overlaps(&tracked, path)).collect()
 }

@@ -1,0 +1,23 @@
+//! Reads what the target commit declares for the other services of this host. Changes nothing.
+
+use crate::config::Service;
+use crate::decide::plan::{Changes, Desired};
+use crate::reconcile::run::scope::RunScope;
+use crate::secrets;
+use crate::stacks::stack::Stacks;
+use crate::stacks::stack::desired::read_desired;
+use crate::stacks::stack::secrets::of_service;
+
+/// The services of this host, apart from that of the run.
+pub fn all(scope: RunScope<'_>) -> impl Iterator<Item = &Service> {
+    scope.cx.config.here().filter(move |other| other.name.as_str() != scope.name())
+}
+
+/// Resolves an `other` service at the target commit; `None` if that fails.
+pub fn resolve(scope: RunScope<'_>, other: &Service) -> Option<(Stacks, Desired)> {
+    let cx = scope.cx;
+    secrets::know(of_service(other));
+    let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients).ok()?;
+    let desired = read_desired(&stacks, other, cx.git.top(), &Changes::Allowed);
+    stacks.fallen_back.is_none().then_some((stacks, desired))
+}
