@@ -83,7 +83,7 @@ fn judge(proxies: &Proxies, named: &StackSite, asked: Asked<'_>) -> Result<Strin
 fn way_past(screen: Screen) -> &'static str {
     match screen {
         Screen::Login => {
-            "list a path that needs no login under `sites` in x-renew, or give the app a health check"
+            "list a path that needs no login under `sites` in x-renew; or give the app a health check, which guards it although this warning stays"
         }
         Screen::AllowList => {
             "if the proxy has an allow list, add the gateway of the proxy's docker network to it; \

@@ -105,10 +105,13 @@ fn slow_login() -> Value {
 #[test]
 fn a_slow_login_excuses_an_app_and_not_its_own_site() {
     let Some(host) = with_login(&["wiki"]) else { return };
+    let settings = json!({ "verify": { "timeout": "30s", "soak": "20s" } });
+    host.write("wiki", &with(&guarded("wiki"), "/environment/RELEASE", "2"), &settings);
+    let app = host.begin_change("wiki");
     host.write(LOGIN, &slow_login(), &Value::Null);
-    host.write("wiki", &with(&guarded("wiki"), "/environment/RELEASE", "2"), &doomed());
-    host.push();
-    report(&host.sync(0), "wiki", "changed");
+    let slow = host.begin_change(LOGIN);
+    report(&app.finish(), "wiki", "changed");
+    report(&slow.finish(), LOGIN, "changed");
 
     let own_site_dies = login(PASSES).to_string().replace("/ { return 200;", "/ { return 500;");
     let own_site_dies: Value = serde_json::from_str(&own_site_dies).expect("JSON");

@@ -323,7 +323,10 @@ fn list(
             entry.servers.clone_from(&named.servers);
         }
     })?;
-    let removed = stored.sites.keys().filter(|site| !known.sites.contains_key(*site));
+    // A site that is merely spelt otherwise, as with a scheme, is still there.
+    let place = |name: &String| Site::parse(name).map(|it| Site::named(it.host(), it.path()));
+    let is_known = |site| known.sites.keys().any(|it| it == site || place(it) == place(site));
+    let removed = stored.sites.keys().filter(|site| !is_known(site));
     tell_removals(scope, removed, report);
     Ok((known, released))
 }

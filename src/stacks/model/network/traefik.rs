@@ -80,7 +80,7 @@ pub fn typos(labels: &BTreeMap<String, String>) -> BTreeSet<(&String, &String)> 
         .collect::<Vec<_>>()[..]
     {
         ["traefik", "http", "routers", _, "rule"] => {
-            alternatives(value).is_none_or(|all| all.iter().any(Alternative::has_several_names))
+            alternatives(value).is_none_or(|all| all.iter().any(Alternative::has_more_than_a_name))
         }
         ["traefik", "http", section, ..] => !SECTIONS.contains(&section),
         _ => false,
@@ -143,9 +143,10 @@ struct Alternative<'r> {
 }
 
 impl Alternative<'_> {
-    /// Returns true if one pair of quotes holds a comma or a blank, as in `a.org, b.org`.
-    fn has_several_names(&self) -> bool {
-        self.host.is_some_and(|host| host.contains(|it: char| it == ',' || it.is_whitespace()))
+    /// Returns true if one pair of quotes holds a comma, a blank or a slash, as in `a.org, b.org` or
+    /// `https://a.org`.
+    fn has_more_than_a_name(&self) -> bool {
+        self.host.is_some_and(|host| host.contains(|it: char| it == ',' || it == '/' || it.is_whitespace()))
     }
 }
 
@@ -270,6 +271,7 @@ mod tests {
             ("traefik.http.routers.a.rule", "Host(a)", true),
             ("traefik.http.router.a.rule", "Host(`a`)", true),
             ("traefik.http.routers.a.rule", "Host(`a, b`)", true),
+            ("traefik.http.routers.a.rule", "Host(`https://a`)", true),
             ("traefik.http.routers.a.rule", "Host(`a b`) || Host(`c`)", true),
             ("traefik.http.routers.a.rule", "Host(`a`, `b`)", false),
             ("traefik.http.routers.a.rule", "Host(`a`) && PathPrefx(`/`)", true),
