@@ -116,7 +116,8 @@ crossings: setup-test
 
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
-## with a busy customer, OF=sites wrong routes, and OF=reporting hangs.
+## with a busy customer, OF=configs a program that rewrites its config,
+## OF=sites wrong routes, and OF=reporting hangs.
 histories: setup-rest
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 

@@ -66,6 +66,12 @@ mod container {
     mod paths;
     mod verdict;
 }
+mod crossings {
+    pub mod configs {
+        #[allow(dead_code, reason = "as above")]
+        pub mod program;
+    }
+}
 mod daemon {
     pub mod lifecycle;
     pub mod memory;
@@ -86,6 +92,7 @@ mod data {
 }
 mod data_guards {
     pub mod accept;
+    mod heirs;
     pub mod mounts;
     pub mod project_rename;
     pub mod vanished_mounts;
@@ -122,6 +129,7 @@ mod git {
     pub mod unreadable_files;
     mod written;
     mod written_cases;
+    mod written_configs;
 }
 mod handover {
     pub mod data;
@@ -279,6 +287,7 @@ mod takeover {
     mod other_clone;
 }
 mod verify {
+    mod autoheal;
     pub mod broken_check;
     pub mod busy;
     mod crashes;

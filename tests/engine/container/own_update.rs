@@ -251,3 +251,23 @@ fn a_helper_that_fails_is_removed_with_its_output_and_not_started_in_a_loop() {
     wait_for("the update", 600, || (own.version() == "2").then_some(()));
     own.await_rest();
 }
+
+#[test]
+fn a_repair_by_hand_stays_until_git_brings_another_version() {
+    let Some(own) = OwnStack::open("0s") else { return };
+    own.types(
+        "echo 'services: {renew: {labels: {version: repaired}}}' >repair.yaml
+         docker compose -f remote/stacks/renew/compose.yaml -f repair.yaml up -d",
+    )
+    .expect(0);
+    own.await_idle();
+    own.renew("sync renew").expect(0);
+    own.await_rest();
+    assert_eq!(own.version(), "repaired");
+    own.renew("status").shows(&["replaced its container by hand"]);
+
+    own.commit("2", "");
+    own.hand_over();
+    own.await_rest();
+    assert_eq!(own.version(), "2");
+}

@@ -8,6 +8,7 @@
 //!
 //! docs/internals/testing.md says how to select cells.
 
+pub mod configs;
 pub mod generator;
 mod histories;
 mod host;

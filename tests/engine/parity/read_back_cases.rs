@@ -56,6 +56,19 @@ fn a_takeover_names_another_config_until_it_is_mended() {
 }
 
 #[test]
+fn an_empty_content_is_drift_also_where_compose_has_mounted_a_folder() {
+    let Some(sandbox) = open("") else { return };
+    let stack = "configs: {token: {content: '${TOKEN}'}}\nservices: {web: {image: 'IMAGES/web:1', \
+                 network_mode: none, stop_grace_period: 0s, configs: [token]}}";
+    sandbox.commit(&[("compose.yaml", stack)], "Nothing but the token");
+    sandbox.renew(["sync"]).expect(0);
+    // Some versions of compose refuse an empty content.
+    sandbox.compose_with_plugins("up -d --force-recreate", &[("TOKEN", "")]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(sandbox.shell_in("web", "cat /token"), RIGHT);
+}
+
+#[test]
 fn the_content_tells_which_commit_a_container_has() {
     let Some(sandbox) = open("") else { return };
     // First at a takeover, then with a record.

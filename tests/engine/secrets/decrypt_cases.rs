@@ -269,6 +269,23 @@ fn a_file_that_sops_has_not_encrypted_is_called_so() {
 }
 
 #[test]
+fn doctor_says_when_nothing_reads_an_encrypted_env_file() {
+    let Some(sandbox) = open(Tool::Sops) else { return };
+    let sealed = encrypt(&sandbox, "V=1\n", "sops -e --age $to plain.env");
+    for (keys, is_named) in [("restart: always", true), ("env_file: .env", false)] {
+        let compose = stack(&[("web", keys)]);
+        sandbox.commit(&[("app/compose.yaml", &compose), ("app/.env.sops", &sealed)], keys);
+        sandbox.renew(["sync"]).expect(0);
+        let said = sandbox.renew(["doctor"]);
+        assert_eq!(
+            said.stdout.contains("nothing reads the values of app/.env.sops"),
+            is_named,
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn compose_by_hand_gets_plain_values_local_edits_and_all_profiles() {
     let Some(sandbox) = open(Tool::Age) else { return };
     let compose = stack(&[

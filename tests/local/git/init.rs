@@ -194,6 +194,27 @@ fn a_file_counts_as_encrypted_if_a_sync_would_decrypt_it() {
 }
 
 #[test]
+fn an_encrypted_env_file_that_reaches_no_container_is_named() {
+    for (env_file, is_named) in [("decrypted.env", true), (".env.sops", false)] {
+        let stack = format!(
+            "services: {{web: {{image: web, env_file: [{{path: {env_file}, required: false}}]}}}}"
+        );
+        let files = [("a/compose.yaml", &*stack), ("a/.env.sops", SEALED)];
+        let said = init(&repository(&["a"], &files), &[]).said;
+        let words = ["nothing reads the values of a/.env.sops", "env_file: [.env.sops]"];
+        assert_eq!(words.map(|it| said.contains(it)), [is_named; 2], "{said}");
+    }
+}
+
+#[test]
+fn arcane_is_left_out_and_a_vault_is_called_encrypted() {
+    let arcane = "services: {arcane: {image: 'ghcr.io/getarcaneapp/arcane:latest'}}";
+    let files = [("ui/compose.yaml", arcane), ("a/.env", "$ANSIBLE_VAULT;1.1;AES256\n3061\n")];
+    let said = init(&repository(&["a"], &files), &[]).said;
+    assert!(said.contains("left out ui") && said.contains("ansible-vault: a/.env"), "{said}");
+}
+
+#[test]
 fn of_several_sealed_files_none_is_taken() {
     let files = ["a/attic.enc.env", "a/cellar.enc.env", "a/garage.enc.env", "a/shed.enc.env"];
     let mut sealed = Vec::from(files.map(|file| (file, SEALED)));

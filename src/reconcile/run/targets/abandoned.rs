@@ -2,7 +2,7 @@
 //!
 //! Suppose that a commit renames `db` to `postgres`, or moves it to another stack, and that its data lies
 //! in the image's `VOLUME`. Compose passes an anonymous volume on only under the same name. So the start
-//! of the *heir*, a new compose service with an image of the same name, is refused. The *dropped* one
+//! of the *heir*, a new compose service with an image of the same repository, is refused. The *dropped* one
 //! stays in its release meanwhile, and the changes that are tied to either wait.
 //!
 //! The two may belong to different services, whose runs come in any order. So each run looks for the
@@ -15,8 +15,8 @@ use super::{other_services, tied};
 use crate::decide::effective_version::{WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
-use crate::decide::version::name_and_tag;
 use crate::docker::engine::{Container, State};
+use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::places::folder_of;
@@ -31,8 +31,8 @@ const DEPTH_MAX: u8 = 4;
 /// An anonymous volume with data, in a running container that git has dropped.
 struct LeftVolume {
     key: ServiceKey,
-    /// The name of its image, without registry and tag.
-    program: String,
+    /// The repository of its image.
+    repository: String,
     volume: String,
     /// Its path in the container.
     target: String,
@@ -41,7 +41,7 @@ struct LeftVolume {
 /// A compose service that git declares, and that has never run.
 struct Heir {
     key: ServiceKey,
-    program: String,
+    repository: String,
 }
 
 /// Returns the refusals of this service's heirs, accepted or not, and adds the waits that follow from any
@@ -67,7 +67,7 @@ pub fn guard(
     let mut roots = Vec::new();
     for left in left_volumes(at, record, &heirs, &containers)? {
         let is_own = record.service(&left.key).is_some();
-        for heir in heirs.iter().filter(|it| it.program == left.program) {
+        for heir in heirs.iter().filter(|it| it.repository == left.repository) {
             let danger = left.danger(&heir.key);
             if !record.accepted.contains(&danger.fingerprint) {
                 roots.push((heir.key.clone(), heir.key.service.clone()));
@@ -113,9 +113,9 @@ fn left_volumes(
         let theirs =
             || owners.iter().find_map(|it| cx.state.record(it).ok()?.service(&key).cloned());
         let Some(past) = record.service(&key).cloned().or_else(theirs) else { continue };
-        let program = name_and_tag(&past.image).0.to_owned();
+        let repository = repository_of(&past.image);
         let matters =
-            record.service(&key).is_some() || heirs.iter().any(|it| it.program == program);
+            record.service(&key).is_some() || heirs.iter().any(|it| it.repository == repository);
         if !matters || cx.is_declared(&key) {
             continue;
         }
@@ -125,7 +125,7 @@ fn left_volumes(
                 let (volume, target) = (mount.name.clone(), mount.destination.clone());
                 found.push(LeftVolume {
                     key: key.clone(),
-                    program: program.clone(),
+                    repository: repository.clone(),
                     volume,
                     target,
                 });
@@ -162,8 +162,8 @@ fn heirs_in(stacks: &[Stack], record: &Record, containers: &[Container]) -> Vec<
         for (name, definition) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
             let key = ServiceKey::new(model.project(), name);
             if record.service(&key).is_none() && !containers.iter().any(|it| it.belongs_to(&key)) {
-                let program = name_and_tag(&model.image(name, definition)).0.to_owned();
-                heirs.push(Heir { key, program });
+                let repository = repository_of(&model.image(name, definition));
+                heirs.push(Heir { key, repository });
             }
         }
     }
@@ -180,7 +180,7 @@ fn refused_elsewhere(
         let Some((stacks, _)) = other_services::resolve(scope, other) else { continue };
         let record = scope.cx.state.record(other.name.as_str()).unwrap_or_default();
         let is_refused = |heir: &Heir| {
-            heir.program == left.program
+            heir.repository == left.repository
                 && !record.accepted.contains(&left.danger(&heir.key).fingerprint)
         };
         if let Some(heir) = heirs_in(&stacks.list, &record, containers).into_iter().find(is_refused)
@@ -189,6 +189,13 @@ fn refused_elsewhere(
         }
     }
     None
+}
+
+/// The repository of an `image`, without its registry: the same program is often served by several.
+fn repository_of(image: &str) -> String {
+    let parsed = Reference::parse(image).ok();
+    let repository = parsed.as_ref().and_then(Reference::named).map_or(image, Named::repository);
+    repository.strip_prefix("library/").unwrap_or(repository).to_owned()
 }
 
 /// Returns false only if a `folder` is seen to hold nothing but empty folders.

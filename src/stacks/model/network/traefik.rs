@@ -146,7 +146,9 @@ impl Alternative<'_> {
     /// Returns true if one pair of quotes holds a comma, a blank or a slash, as in `a.org, b.org` or
     /// `https://a.org`.
     fn has_more_than_a_name(&self) -> bool {
-        self.host.is_some_and(|host| host.contains(|it: char| it == ',' || it == '/' || it.is_whitespace()))
+        self.host.is_some_and(|host| {
+            host.contains(|it: char| it == ',' || it == '/' || it.is_whitespace())
+        })
     }
 }
 

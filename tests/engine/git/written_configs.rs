@@ -1,0 +1,194 @@
+//! Rollbacks of a program that rewrites its tracked config, with and without `git_wins`.
+
+use serde_json::json;
+
+use super::written::{on_host, saved};
+use crate::change::asking::{configure, events, push, web};
+use crate::crossings::configs::program::{CONFIG, Declared, Flaw, loaded, type_in};
+use crate::fixtures::shell;
+use crate::support::Sandbox;
+
+const PLAIN: Declared = Declared::FIRST;
+const LISTED: Declared = Declared { git_wins: true, ..PLAIN };
+const OFFER: &str = "x-renew: {git_wins: [conf/app.yaml]}";
+/// The settings of the first version, once somebody has used it.
+const MINE: &str = "schema 1, filled in, level 1, mine";
+
+fn running(first: Declared) -> Option<Sandbox> {
+    let sandbox = Sandbox::open()?;
+    sandbox.publish("web:1");
+    first.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    type_in(&sandbox, "mine");
+    Some(sandbox)
+}
+
+#[track_caller]
+fn assert_loaded(sandbox: &Sandbox, version: u32, settings: &str) {
+    assert_eq!(loaded(sandbox), Some((version, settings.to_owned())));
+}
+
+#[track_caller]
+fn assert_told(sandbox: &Sandbox, event: &str, words: &str) {
+    let all = events(sandbox, event);
+    let counts = all.iter().map(|it| it["msg"].as_str().unwrap_or_default().matches(words).count());
+    assert_eq!(counts.max(), Some(1), "{all:#?}");
+}
+
+/// Deploys `level 2` with a consent.
+fn edit_with_consent(sandbox: &Sandbox, next: Declared) {
+    Declared { level: 2, ..next }.push(sandbox);
+    sandbox.renew(["sync"]).expect(1).logs(&[OFFER, "never list keys or a database"]);
+    sandbox.renew(["accept", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+}
+
+#[test]
+fn a_failed_rollback_names_the_migrated_file_and_a_command_that_restores_it() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    Declared { version: 2, schema: 2, flaw: Flaw::Crash, ..PLAIN }.push(&sandbox);
+    let report = sandbox.renew(["sync", "--json"]).json();
+    let message = report["services"][0]["error"]["message"].as_str().expect("an error");
+    assert!(
+        message.contains("conf/app.yaml did not go back") && message.contains(OFFER),
+        "{report}"
+    );
+    assert!(!message.contains("data/db"), "{message}");
+    assert_told(&sandbox, "failed", "conf/app.yaml did not go back");
+
+    sandbox.renew(["pause", "app"]).expect(0);
+    shell(&sandbox, message.split('`').find(|it| it.starts_with("git -C")).expect("a command"));
+    sandbox.renew(["resume", "app"]).expect(0);
+    PLAIN.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 1");
+}
+
+#[test]
+fn a_file_that_a_failed_change_has_added_goes_away() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    Declared { flaw: Flaw::BadFile, ..PLAIN }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+    assert_loaded(&sandbox, 1, MINE);
+    assert_eq!(saved(&sandbox, "conf/extra"), ["bad filled in"]);
+}
+
+#[test]
+fn a_rollback_of_nothing_but_that_file_asks_for_a_consent() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    edit_with_consent(&sandbox, PLAIN);
+    let before = sandbox.ids();
+    let refused = sandbox.renew(["rollback", "app"]).logs(&[CONFIG, "renew accept app", OFFER]);
+    assert_ne!(refused.code, 0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.renew(["accept", "app"]).expect(0).shows(&[CONFIG]);
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 1");
+    assert_eq!(saved(&sandbox, CONFIG).last().expect("a commit"), "schema 1 filled in level 2");
+}
+
+#[test]
+fn a_rollback_of_more_goes_ahead_and_names_the_file_and_a_revert_has_a_way() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    edit_with_consent(&sandbox, Declared { version: 2, ..PLAIN });
+    let named = "conf/app.yaml did not go back";
+    sandbox.renew(["rollback", "app"]).expect(0).logs(&[named, "restore --source", OFFER]);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 2");
+    let log = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
+    assert!(log.contains(named), "{log}");
+
+    PLAIN.push(&sandbox);
+    let blocked = sandbox.renew(["follow", "app"]).expect(1).logs(&["renew accept app"]);
+    assert!(!blocked.stderr.contains("revert"), "{blocked}");
+    sandbox.renew(["accept", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 1");
+    sandbox.settled();
+}
+
+#[test]
+fn a_failed_probation_names_the_file_or_brings_it_back() {
+    for first in [PLAIN, LISTED] {
+        let Some(sandbox) = running(first) else { return };
+        configure(&sandbox, json!({ "verify": { "probation": "1h" } }));
+        Declared { level: 2, ..first }.push(&sandbox);
+        if sandbox.renew(["sync"]).code != 0 {
+            sandbox.renew(["accept", "app"]).expect(0);
+            sandbox.renew(["sync"]).expect(0);
+        }
+        sandbox.shell_in("web", "rm /loaded");
+        crate::support::wait_for("a failed check", 120, || {
+            (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+        });
+        crate::support::wait_for("the rollback", 300, || {
+            (sandbox.renew(["sync"]).code == 2).then_some(())
+        });
+        if first.git_wins {
+            assert_loaded(&sandbox, 1, MINE);
+        } else {
+            assert_told(&sandbox, "rolled_back", "conf/app.yaml did not go back");
+        }
+    }
+}
+
+#[test]
+fn under_git_wins_a_commit_replaces_it_and_each_rollback_brings_it_back() {
+    let Some(sandbox) = running(LISTED) else { return };
+    let before = sandbox.ids();
+    LISTED.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.settled();
+    sandbox.only_changed(&before, &[]);
+
+    let crashing = Declared { version: 2, schema: 2, flaw: Flaw::Crash, ..LISTED };
+    for bad in [crashing, Declared { flaw: Flaw::BadLevel, ..LISTED }] {
+        bad.push(&sandbox);
+        sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
+        assert_loaded(&sandbox, 1, MINE);
+    }
+    Declared { level: 2, ..LISTED }.push(&sandbox);
+    sandbox.plan_then_sync(0).result("app", "changed");
+    type_in(&sandbox, "later");
+    sandbox.renew(["rollback", "app"]).expect(0);
+    assert_loaded(&sandbox, 1, MINE);
+    let all = saved(&sandbox, CONFIG);
+    for content in ["schema 2 filled in level 1 mine", "schema 1 filled in level 2 later"] {
+        assert!(all.iter().any(|it| it == content), "{all:?}");
+    }
+    type_in(&sandbox, "held");
+    sandbox.renew(["sync"]).expect(0);
+    assert_loaded(&sandbox, 1, &format!("{MINE}, held"));
+    assert_eq!(on_host(&sandbox, "data/db"), "seed mine later held");
+}
+
+#[test]
+fn under_git_wins_a_writer_stops_before_its_file_is_replaced() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    configure(&sandbox, json!({ "files_action": "none" }));
+    let saving = "    network_mode: none
+    healthcheck: {test: [NONE]}
+    command: [sh, -c, 'trap \"echo mine >/conf; exit\" TERM; touch /ready; sleep 999 & wait']
+    volumes: [./conf:/conf]
+x-renew: {git_wins: [./conf]}
+";
+    sandbox.commit(&[("conf", "first\n"), ("compose.yaml", &web("1", saving))], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("web", "until [ -e /ready ]; do sleep 0.1; done");
+    sandbox.commit(&[("conf", "second\n")], "A setting");
+    sandbox.plan_then_sync(0).result("app", "changed");
+    assert_eq!(sandbox.shell_in("web", "cat /conf"), "second");
+    assert_eq!(saved(&sandbox, "conf"), ["mine"]);
+}
+
+#[test]
+fn git_wins_takes_no_folder_and_no_pattern() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    for (listed, words) in [("conf", "folder"), ("conf/", "folder"), ("'conf/*.yaml'", "pattern")] {
+        let more = format!("    volumes: [./conf:/conf]\nx-renew: {{git_wins: [{listed}]}}\n");
+        push(&sandbox, &web("1", &more));
+        sandbox.forget_reported();
+        sandbox.renew(["sync"]).expect(1).logs(&["git_wins", words]);
+    }
+    assert_loaded(&sandbox, 1, MINE);
+}
