@@ -4,6 +4,8 @@ use std::fmt;
 use std::process::Command;
 use std::str::FromStr;
 
+use serde_json::Value;
+
 use super::repository::{FIRST_MOVER, Quality, ROLES, Repository, STACKS};
 use super::world::{Container, Place, Wait, World};
 use crate::chaos::Point;
@@ -334,7 +336,7 @@ impl World {
         let mut results = Vec::new();
         for _ in 0..N_SYNCS_MAX {
             let before = Vec::from_iter(self.running().cloned());
-            let report = self.renew("sync --json").json();
+            let report = self.sync_allowing_heirs()?;
             results.clear();
             for name in STACKS {
                 let mut services = report["services"].as_array().into_iter().flatten();
@@ -355,6 +357,28 @@ impl World {
             self.check_stack(stack, result)?;
         }
         self.check_rows()
+    }
+
+    /// Syncs once. A person allows at once that a compose service starts without the anonymous volume of
+    /// a dropped one, so that the history goes on.
+    fn sync_allowing_heirs(&mut self) -> Checked<Value> {
+        let report = self.renew("sync --json").json();
+        let services = report["services"].as_array().into_iter().flatten();
+        let asking =
+            services.filter(|it| it["actions"].to_string().contains("would start without"));
+        let names = Vec::from_iter(asking.map(|it| text(it, "/name").to_owned()));
+        if names.is_empty() {
+            return Ok(report);
+        }
+        self.check_data()?;
+        for (stack, name) in
+            STACKS.iter().enumerate().filter(|(_, it)| names.contains(&it.to_string()))
+        {
+            if self.renew(&format!("accept {name}")).code == 0 {
+                self.note_consent(stack);
+            }
+        }
+        Ok(self.renew("sync --json").json())
     }
 
     /// Ends every wait and pushes good versions. Then all has to run as git declares it, and to stay so.
