@@ -22,21 +22,7 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         .iter()
         .filter(|it| is_called(it, &["env"]) && !is_yaml(it) && !is_called(it, &["sh", "md", "py"]))
         .collect();
-    let locked = Vec::from_iter(candidates.iter().copied().filter(|it| is_locked(&tree.text(it))));
-    if !locked.is_empty() {
-        draft.notes.push(format!(
-            "locked by git-crypt: {}. Run `git-crypt unlock` in the clone before the first sync",
-            sops::some_of(&locked)
-        ));
-    }
-    let vaults = Vec::from_iter(candidates.iter().copied().filter(|it| is_vault(&tree.text(it))));
-    if !vaults.is_empty() {
-        draft.notes.push(format!(
-            "encrypted with ansible-vault: {}. Compose cannot read that: encrypt such a file with sops, \
-             or let env_command print it",
-            sops::some_of(&vaults)
-        ));
-    }
+    note_unreadable(tree, &candidates, draft);
     let is_open =
         |service: &DraftService| service.variable_files.is_empty() && service.env_file.is_none();
     let (mut shared, mut own) = (BTreeSet::new(), BTreeSet::new());
@@ -90,6 +76,25 @@ pub fn configure(tree: &Tree, draft: &mut Draft) {
         draft.notes.push(format!(
             "no stack reads {}. If a stack needs such a file, name it in its encrypted_env or variable_files",
             listed(unread)
+        ));
+    }
+}
+
+/// Names the env files among the `candidates` that another tool than sops has encrypted.
+fn note_unreadable(tree: &Tree, candidates: &[&PathBuf], draft: &mut Draft) {
+    let locked = Vec::from_iter(candidates.iter().copied().filter(|it| is_locked(&tree.text(it))));
+    if !locked.is_empty() {
+        draft.notes.push(format!(
+            "locked by git-crypt: {}. Run `git-crypt unlock` in the clone before the first sync",
+            sops::some_of(&locked)
+        ));
+    }
+    let vaults = Vec::from_iter(candidates.iter().copied().filter(|it| is_vault(&tree.text(it))));
+    if !vaults.is_empty() {
+        draft.notes.push(format!(
+            "encrypted with ansible-vault: {}. Compose cannot read that: encrypt such a file with sops, \
+             or let env_command print it",
+            sops::some_of(&vaults)
         ));
     }
 }

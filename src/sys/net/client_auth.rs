@@ -69,7 +69,7 @@ fn is_admitted(
         let patience = if tls.is_handshaking() { timeout } else { timeout.min(REFUSAL_TIME) };
         socket.set_read_timeout(Some(patience)).ok()?;
         match tls.read_tls(&mut socket) {
-            Ok(1..) => drop(tls.process_new_packets().ok()?),
+            Ok(1..) => _ = tls.process_new_packets().ok()?,
             Err(cause) if cause.kind() == ErrorKind::WouldBlock => return Some(true),
             Ok(0) | Err(_) => return Some(false),
         }

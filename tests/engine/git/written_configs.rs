@@ -58,9 +58,10 @@ fn a_failed_rollback_names_the_migrated_file_and_a_command_that_restores_it() {
 
     sandbox.renew(["pause", "app"]).expect(0);
     shell(&sandbox, message.split('`').find(|it| it.starts_with("git -C")).expect("a command"));
+    assert!(message.contains("`renew rollback app` before you resume"), "{message}");
+    sandbox.renew(["rollback", "app"]);
     sandbox.renew(["resume", "app"]).expect(0);
-    PLAIN.push(&sandbox);
-    sandbox.renew(["sync"]).expect(0);
+    sandbox.renew(["sync"]);
     assert_loaded(&sandbox, 1, "schema 1, filled in, level 1");
 }
 
@@ -92,7 +93,7 @@ fn a_rollback_of_more_goes_ahead_and_names_the_file_and_a_revert_has_a_way() {
     let Some(sandbox) = running(PLAIN) else { return };
     edit_with_consent(&sandbox, Declared { version: 2, ..PLAIN });
     let named = "conf/app.yaml did not go back";
-    sandbox.renew(["rollback", "app"]).expect(0).logs(&[named, "restore --source", OFFER]);
+    sandbox.renew(["rollback", "app"]).expect(0).logs(&[named, "cat-file --filters", OFFER]);
     assert_loaded(&sandbox, 1, "schema 1, filled in, level 2");
     let log = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
     assert!(log.contains(named), "{log}");
@@ -179,6 +180,22 @@ x-renew: {git_wins: [./conf]}
     sandbox.plan_then_sync(0).result("app", "changed");
     assert_eq!(sandbox.shell_in("web", "cat /conf"), "second");
     assert_eq!(saved(&sandbox, "conf"), ["mine"]);
+}
+
+#[test]
+fn a_file_with_two_writers_comes_back_without_a_warning() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish("web:1");
+    let writer = "{image: 'IMAGES/web:1', network_mode: none, volumes: ['./conf:/conf']}";
+    let stack = format!("x-renew: {{git_wins: [conf]}}\nservices: {{a: {writer}, b: {writer}}}");
+    sandbox.commit(&[("conf", "first\n"), ("compose.yaml", &stack)], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("a", "echo mine >>/conf");
+    sandbox.commit(&[("conf", "second\n")], "A setting");
+    sandbox.renew(["sync"]).expect(0);
+    let said = sandbox.renew(["rollback", "app"]).expect(0);
+    assert!(!said.to_string().contains("did not go back"), "{said}");
+    assert_eq!(["a", "b"].map(|it| sandbox.shell_in(it, "echo $(cat /conf)")), ["first mine"; 2]);
 }
 
 #[test]

@@ -85,11 +85,9 @@ pub fn move_for(
         restore(scope, path, content, exchange.returning[key].files_commit(&record.commit))?;
     }
     if !due.is_empty() {
-        for (key, _) in due.values() {
-            known
-                .find(key, &exchange.returning[key])
-                .into_iter()
-                .for_each(|it| it.is_restored = true);
+        for (key, version) in &exchange.returning {
+            let Some(entry) = known.find(key, version) else { continue };
+            entry.is_restored |= due.keys().any(|path| entry.content(path).is_some());
         }
         known.store(&scope.cx.state, record.lock)?;
     }

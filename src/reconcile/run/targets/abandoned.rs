@@ -15,7 +15,7 @@ use super::{other_services, tied};
 use crate::decide::effective_version::{WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey};
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::Container;
 use crate::docker::reference::{Named, Reference};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunScope;
@@ -28,7 +28,7 @@ use crate::sys::disk::files::Files;
 /// The depth to which a volume is searched for a file. One with deeper folders has data.
 const DEPTH_MAX: u8 = 4;
 
-/// An anonymous volume with data, in a running container that git has dropped.
+/// An anonymous volume with data, in a container of a release that git has dropped.
 struct LeftVolume {
     key: ServiceKey,
     /// The repository of its image.
@@ -99,10 +99,8 @@ fn left_volumes(
     containers: &[Container],
 ) -> Result<Vec<LeftVolume>, Problem> {
     let (cx, mut found) = (at.scope.cx, Vec::new());
-    let has_volume = |it: &&Container| {
-        matches!(it.state, State::Running | State::Restarting | State::Paused)
-            && it.mounts.iter().any(|mount| is_anonymous(&mount.name))
-    };
+    // A container that was stopped counts too, as people stop one to copy its data.
+    let has_volume = |it: &&Container| it.mounts.iter().any(|mount| is_anonymous(&mount.name));
     for container in containers.iter().filter(has_volume) {
         let key = container.key();
         let is_renamed_project = at.stacks.renamed.iter().any(|it| it.leaves(&key));
@@ -116,7 +114,7 @@ fn left_volumes(
         let repository = repository_of(&past.image);
         let matters =
             record.service(&key).is_some() || heirs.iter().any(|it| it.repository == repository);
-        if !matters || cx.is_declared(&key) {
+        if !matters || past.completed || cx.is_declared(&key) {
             continue;
         }
         for mount in container.mounts.iter().filter(|it| is_anonymous(&it.name)) {
@@ -148,8 +146,7 @@ impl LeftVolume {
                 "it would start without the data that {old} of project {project} has at {target}, in the \
                  anonymous volume {volume}"
             ),
-            way_out: "keep the old name and stack, or copy the data to a named volume; or if it is not needed"
-                .to_owned(),
+            way_out: "keep the old name and stack; or if that data is copied to a named volume, or not needed".to_owned(),
             fingerprint: format!("mount_moved {}/{} without {volume}", heir.project, heir.service),
         }
     }

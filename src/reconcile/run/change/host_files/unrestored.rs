@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::ServiceKey;
-use crate::git::Written;
+use crate::git::{Move, Written};
 use crate::problem::{FILE_NOT_RESTORED, Problem};
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::plan::Plan;
@@ -48,12 +48,9 @@ pub fn tell(
         )?;
         let mut reset = entry.as_ref().map(|it| it.written.clone()).unwrap_or_default();
         reset.retain(|path| !is_back(path) && changes.iter().all(|it| it.path != *path));
-        let mut staying = Vec::new();
-        for change in changes.iter().filter(|it| it.written.is_some() && !is_back(&it.path)) {
-            if change.written != Some(Written::Kept) || !is_old(&change.path) {
-                staying.push(change.path.clone());
-            }
-        }
+        let is_changed = |it: &&Move| it.written != Some(Written::Kept) || !is_old(&it.path);
+        let written = changes.iter().filter(|it| it.written.is_some() && !is_back(&it.path));
+        let staying = Vec::from_iter(written.filter(is_changed));
         let mut warn = |paths: &[String], what: &str, way: String| {
             let Some(first) = paths.first() else { return };
             let offer = git_wins::offer(&plan.target.stacks, top, first);
@@ -66,19 +63,12 @@ pub fn tell(
                 report.warn(warning);
             }
         };
-        let words = Vec::from_iter(staying.iter().map(shell_word)).join(" ");
-        let way = format!(
-            "to get git's content of that release, stop {} during a `renew pause {name}`, run `git -C {} \
-             restore --source={} -- {words}`, and resume",
-            key.service,
-            shell_word(top),
-            short(commit)
-        );
-        warn(
-            &staying,
-            "did not go back, since a container has written there after the change began",
-            way,
-        );
+        if let Some(first) = staying.first() {
+            let paths = Vec::from_iter(staying.iter().map(|it| it.path.clone()));
+            let what =
+                "did not go back, since a container has written there after the change began";
+            warn(&paths, what, way_back(scope, plan, first, commit));
+        }
         let way = "`renew status` shows the saved commit that has that".to_owned();
         warn(
             &Vec::from_iter(reset),
@@ -89,10 +79,38 @@ pub fn tell(
     Ok(())
 }
 
+/// Says how a `file` gets the content of the old `commit`. It is written in place, which keeps its owner.
+fn way_back(scope: RunScope<'_>, plan: &Plan, file: &Move, commit: &str) -> String {
+    let (name, top) = (scope.name(), scope.top());
+    let users = written_files::users_of(&plan.target, &file.path).into_iter().map(|it| it.service);
+    let users = Some(join_first(&Vec::from_iter(users), " and ")).filter(|it| !it.is_empty());
+    let (place, blob) =
+        (shell_word(top.join(&file.path)), format!("{}:{}", short(commit), file.path));
+    let command = match file.to {
+        Some(_) => {
+            format!("git -C {} cat-file --filters {} >{place}", shell_word(top), shell_word(blob))
+        }
+        None => format!("rm {place}"),
+    };
+    format!(
+        "to get git's content of that release, run `renew pause {name}`, stop {}, keep a copy, run \
+         `{command}`, and resume",
+        users.as_deref().unwrap_or("its writers")
+    )
+}
+
 /// Moves those warnings into the error of a rollback that has failed, since they may well be its cause.
 pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
     let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) else { return };
-    for warning in report.warnings.extract_if(.., |it| it.cause == FILE_NOT_RESTORED.cause()) {
-        error.message += &format!("; {}", warning.message);
+    let is_of_file = |it: &mut Problem| it.cause == FILE_NOT_RESTORED.cause();
+    let warnings = Vec::from_iter(report.warnings.extract_if(.., is_of_file));
+    report.notes.retain(|note| warnings.iter().all(|it| *note != it.message));
+    // Further ones mostly come from the way forward again, and name the same file.
+    if let Some(first) = warnings.first() {
+        let name = &report.name;
+        error.message += &format!(
+            "; {}; if the new version is back, type `renew rollback {name}` before you resume",
+            first.message
+        );
     }
 }

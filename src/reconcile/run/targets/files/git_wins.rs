@@ -65,7 +65,7 @@ pub fn offer(stacks: &Stacks, top: &Path, path: &str) -> String {
     let is_plain = shell_word(&listed) == listed && !listed.contains([',', ':']);
     let listed = if is_plain { listed } else { Value::from(listed).to_string() };
     format!(
-        "if it is mere configuration, `x-renew: {{git_wins: [{listed}]}}` lets commits and rollbacks \
-         replace it, but never list keys or a database there"
+        "if it is mere configuration, `x-renew: {{git_wins: [{listed}]}}` lets later commits and their \
+         rollbacks replace it, but never list keys or a database there"
     )
 }
