@@ -21,6 +21,7 @@ pub(crate) mod served;
 pub(crate) mod settings;
 pub(crate) mod sites;
 pub(crate) mod snapshots;
+pub(crate) mod tag_order;
 pub(crate) mod timing;
 pub(crate) mod verdict;
 pub(crate) mod version;
