@@ -253,7 +253,8 @@ impl Clients<'_> {
         client
     }
 
-    fn new_registry_client(&self) -> RegistryClient {
+    /// A client that knows of no back-off, and whose requests cause none for the others.
+    pub(crate) fn registry_apart(&self, timeout: Duration) -> RegistryClient {
         let info = self.info();
         let insecure = info.map(|info| info.insecure_registries.clone());
         let hosts_dir = info.is_some_and(Info::containerd_store).then(|| certs_dir(info));
@@ -261,11 +262,15 @@ impl Clients<'_> {
             insecure: insecure.unwrap_or_default(),
             certs_dir: certs_dir(info),
             system_roots: PathBuf::from(SYSTEM_ROOTS),
-            timeout: REGISTRY_TIMEOUT,
+            timeout,
         };
         let client =
             RegistryClient::new(config, Arc::new(self.keychain())).with_hosts_in(hosts_dir);
-        let client = client.with_mirrors(info.map_or(&[], |info| info.mirrors.as_slice()));
+        client.with_mirrors(info.map_or(&[], |info| info.mirrors.as_slice()))
+    }
+
+    fn new_registry_client(&self) -> RegistryClient {
+        let client = self.registry_apart(REGISTRY_TIMEOUT);
         for silent in self.backoffs() {
             if self.may_probe(&silent.registry) {
                 client.probe_first(&silent.registry, &silent.why);

@@ -126,6 +126,21 @@ impl Named {
         format!("{}{mark}{}", self.familiar_name(), self.target())
     }
 
+    /// The tag, if one is written.
+    pub(crate) fn tag(&self) -> Option<&str> {
+        self.tag.as_deref()
+    }
+
+    /// The same name without a tag and a digest.
+    pub(crate) fn bare(&self) -> Named {
+        Named { tag: None, digest: None, ..self.clone() }
+    }
+
+    /// The same name with this tag, and without a digest.
+    pub(crate) fn with_tag(&self, tag: &str) -> Named {
+        Named { tag: Some(tag.to_owned()), digest: None, ..self.clone() }
+    }
+
     /// The same name, pinned to this digest.
     #[must_use]
     pub fn at(&self, digest: &Digest) -> Named {
@@ -249,7 +264,7 @@ fn is_path_component(text: &str) -> bool {
             .all(|joint| matches!(joint, "" | "." | "_" | "__") || joint.bytes().all(|b| b == b'-'))
 }
 
-fn is_tag(text: &str) -> bool {
+pub(crate) fn is_tag(text: &str) -> bool {
     let is_word = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
     text.len() <= TAG_BYTES_MAX
         && text.bytes().next().is_some_and(is_word)

@@ -8,6 +8,7 @@ use super::endpoint::endpoints;
 use super::error::{RegistryError, check};
 use super::manifest::Manifest;
 use super::route::{redirect_target, split_url};
+use super::tags::{ImageConfig, Page, next_link};
 use super::tests::{client, name, with_password};
 use crate::docker::engine::Platform;
 use crate::fuzz::{Parser, seen, text};
@@ -20,6 +21,13 @@ pub(crate) const PARSERS: &[Parser] = &[
         words: &["\"manifests\"", "\"layers\"", "\"config\"", "\"platform\"", "\"variant\""],
         pace_us: 2,
         read: manifest,
+    },
+    Parser {
+        name: "tag-list",
+        sources: &["docker/registry/tags.rs"],
+        words: &["\"tags\"", "\"created\"", "\"Labels\"", ">; rel=\"next\""],
+        pace_us: 2,
+        read: tag_list,
     },
     Parser {
         name: "hosts-toml",
@@ -53,6 +61,17 @@ pub(crate) const PARSERS: &[Parser] = &[
         read: registry_head,
     },
 ];
+
+/// Reads the input as a page, as the configuration of an image, and as a `Link` header.
+fn tag_list(input: &[u8]) -> Option<u64> {
+    let is_page = serde_json::from_slice::<Page<'_>>(input).is_ok();
+    let config = serde_json::from_slice::<ImageConfig>(input).ok();
+    let presence = config.map(|it| it.presence(&Platform::from_machine("linux", "x86_64")));
+    let head = Head { status: 200, headers: vec![("link".to_owned(), text(input).to_string())] };
+    let link = next_link(&head);
+    (is_page || presence.is_some() || link.is_some()).then_some(())?;
+    seen(&(is_page, presence, link))
+}
 
 /// What is here already need not come, and an index has an image only for who can run one of it.
 fn manifest(input: &[u8]) -> Option<u64> {

@@ -90,6 +90,11 @@ impl ImageManifest {
         sum
     }
 
+    /// The digest of the image's configuration, unless it is broken.
+    pub(super) fn config(&self) -> Option<Digest> {
+        Digest::parse(&self.config.digest)
+    }
+
     fn digests(&self) -> impl Iterator<Item = &str> {
         self.layers.iter().chain([&self.config]).map(|blob| blob.digest.as_str())
     }

@@ -1,4 +1,4 @@
-//! Asks registries for the digest of a tag and the size of a pull. Reads only manifests, never
+//! Asks registries for the digest of a tag, the size of a pull and the tags of a repository. Reads no
 //! layers, and uses a HEAD request where that is enough.
 
 use std::collections::BTreeMap;
@@ -23,10 +23,12 @@ pub(crate) mod fuzz;
 mod hosts;
 mod manifest;
 mod route;
+mod tags;
 
 pub use error::RegistryError;
 pub(crate) use manifest::ImageManifest;
 pub use route::RegistryConfig;
+pub(crate) use tags::{ImageFacts, Presence};
 
 use auth::Authorization;
 use endpoint::{Endpoint, endpoints};
@@ -236,15 +238,28 @@ impl RegistryClient {
         Manifest::parse(&answer.body).map_err(|why| RegistryError::unexpected(name, &why))
     }
 
-    /// Requests a manifest from each endpoint in turn until one delivers it, as the engine does
-    /// (moby `distribution/pull_v2.go`, `continueOnError`).
     fn manifest(&self, method: Method, name: &Named) -> Result<Response, RegistryError> {
+        self.at_any_endpoint(name, |endpoint| {
+            let request = self.routes.request(method, &manifest_path(name, endpoint));
+            ACCEPTED
+                .into_iter()
+                .fold(request, |request, media_type| request.header("Accept", media_type))
+        })
+    }
+
+    /// Sends the `request` for each endpoint in turn until one delivers, as the engine does (moby
+    /// `distribution/pull_v2.go`, `continueOnError`).
+    fn at_any_endpoint(
+        &self,
+        name: &Named,
+        request: impl Fn(&Endpoint) -> Request,
+    ) -> Result<Response, RegistryError> {
         let mut failed = Vec::new();
         let mut endpoints = self.endpoints(name).into_iter().peekable();
         while let Some(endpoint) = endpoints.next() {
             // No mirror is waited for: the next endpoint can answer at once.
             let pauses = if endpoints.peek().is_some() { &[][..] } else { &RETRY_PAUSES };
-            match self.manifest_at(method, name, &endpoint, pauses) {
+            match self.at_endpoint(&request(&endpoint), name, &endpoint, pauses) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => failed.push(error),
             }
@@ -252,11 +267,11 @@ impl RegistryClient {
         Err(RegistryError::combine(name, failed))
     }
 
-    /// Requests a manifest from one endpoint, unless that endpoint is skipped. A short rate limit
-    /// is waited out once for each of the `pauses`.
-    fn manifest_at(
+    /// Sends a request to one endpoint, unless that endpoint is skipped. A short rate limit is waited
+    /// out once for each of the `pauses`.
+    fn at_endpoint(
         &self,
-        method: Method,
+        request: &Request,
         name: &Named,
         endpoint: &Endpoint,
         pauses: &[Duration],
@@ -276,7 +291,7 @@ impl RegistryClient {
             }
             Some(SkipReason::Unprobed(_)) | None => {
                 skipped.remove(&registry);
-                let mut answer = self.ask_for_manifest(method, name, endpoint);
+                let mut answer = self.ask_with_login(request, name, endpoint);
                 for pause in pauses {
                     let Err(RegistryError::RateLimited { retry_after, .. }) = answer else { break };
                     let wanted = retry_after.unwrap_or_default();
@@ -284,7 +299,7 @@ impl RegistryClient {
                         break;
                     }
                     SystemClock::default().sleep(wanted.max(*pause));
-                    answer = self.ask_for_manifest(method, name, endpoint);
+                    answer = self.ask_with_login(request, name, endpoint);
                 }
                 answer
             }
@@ -312,22 +327,21 @@ impl RegistryClient {
         endpoint.send(&self.routes, &endpoint.site, &probe).is_ok()
     }
 
-    /// Requests a manifest, and authenticates if the registry answers 401.
-    fn ask_for_manifest(
+    /// Sends a request, and authenticates if the registry answers 401.
+    fn ask_with_login(
         &self,
-        method: Method,
+        request: &Request,
         name: &Named,
         endpoint: &Endpoint,
     ) -> Result<Response, RegistryError> {
-        let path = manifest_path(name, endpoint);
         let key = (endpoint.name.clone(), name.repository().to_owned());
         let known = locked(&self.tokens).get(&key).cloned();
-        let first = self.ask(method, endpoint, &path, known.as_ref())?;
+        let first = self.ask(request, endpoint, known.as_ref())?;
         let (answer, authorization) = match first.head.status {
             401 => {
                 let authorization =
                     auth::authorize(&self.routes, &*self.credentials, name, endpoint, &first.head)?;
-                let second = self.ask(method, endpoint, &path, Some(&authorization))?;
+                let second = self.ask(request, endpoint, Some(&authorization))?;
                 if second.head.ok() {
                     locked(&self.tokens).insert(key, authorization.clone());
                 }
@@ -345,15 +359,11 @@ impl RegistryClient {
     /// Sends one request and follows its redirects.
     fn ask(
         &self,
-        method: Method,
+        request: &Request,
         endpoint: &Endpoint,
-        path: &str,
         authorization: Option<&Authorization>,
     ) -> Result<Response, RegistryError> {
-        let mut request = self.routes.request(method, path);
-        for media_type in ACCEPTED {
-            request = request.header("Accept", media_type);
-        }
+        let mut request = request.clone();
         let bare = request.clone();
         if let Some(authorization) = authorization {
             request = request.header("Authorization", &authorization.header);
