@@ -19,6 +19,7 @@ mod launcher;
 mod leave;
 mod man;
 mod metrics;
+mod outdated;
 mod pause;
 mod plan;
 mod printing;
@@ -60,6 +61,7 @@ const COMMANDS: &[Command] = &[
     wait::COMMAND,
     why::COMMAND,
     history::COMMAND,
+    outdated::COMMAND,
     compose::COMMAND,
     pause::COMMAND,
     rollback::COMMAND,

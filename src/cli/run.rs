@@ -175,7 +175,7 @@ fn start_daemon(
         let sight = reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
         sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
     };
-    let ended = daemon::run_with(setup, poll, Arc::new(listen));
+    let ended = daemon::run_with(setup, poll, Arc::new(listen), check_tags);
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {
@@ -183,6 +183,14 @@ fn start_daemon(
         }
         vec![problem]
     })
+}
+
+/// Looks for newer tags, and tells of them.
+fn check_tags(config: &Config, stop: Stop) -> Result<(), Problem> {
+    let (clients, services) = (clients(&CLOCK, config, stop), Vec::from_iter(config.here()));
+    // The runs report a fetch that fails.
+    let (report, _) = reconcile::find_outdated(&clients, config, &services, &mut |_, _| {})?;
+    reconcile::announce_outdated(config, report)
 }
 
 /// Listens to the engine of a `config`, and watches the health checks of the configuration `in_use`.

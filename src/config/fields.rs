@@ -92,6 +92,15 @@ pub(super) static GIT_WINS: ConfigField = field(
 )
 .commit_may(Set);
 
+/// The fifth.
+pub(super) static OUTDATED_EXCLUDE: ConfigField = field(
+    "services[].outdated.exclude",
+    FieldType::List(&FieldType::Text),
+    Preset::Nothing,
+    "compose services that `renew outdated` and its notice leave out",
+)
+.commit_may(Set);
+
 const fn field(
     path: &'static str,
     kind: FieldType,
@@ -205,6 +214,8 @@ static TABLE: &[ConfigField] = &[
         "asked with GET while the scheduler makes progress (dead man's switch)"),
     field("heartbeat.interval", FieldType::duration(1), Is("5m"),
         "how often"),
+    field("outdated.schedule", FieldType::Schedule, Nothing,
+        "when the daemon looks for newer tags of pinned images, and tells of new ones"),
     field("retention.age", FieldType::duration(1), Is("90d"),
         "how long rotated event files and saved local work are kept"),
     field("retention.count", FieldType::Count(1, 1_000_000), Is("20"),

@@ -254,6 +254,7 @@ fn read_document(
     let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
     let updates_own_stack = reader.flag_or_preset("self_update.own_stack");
+    let outdated = sections::schedule::read_schedule_at(&mut reader, "outdated.schedule");
     let mut config = Config {
         instance: host::read_instance(&mut reader, &absolute),
         heal_on_events: reader.flag_or_preset("heal_on_events"),
@@ -279,6 +280,7 @@ fn read_document(
     let templates = config.discovery.entries.iter_mut().map(|entry| &mut entry.template);
     for service in config.services.iter_mut().chain(templates) {
         service.host_settings.updates_own_stack = updates_own_stack;
+        service.host_settings.outdated_schedule.clone_from(&outdated);
     }
     sink.silence("", &config.acknowledge);
     Some(config)

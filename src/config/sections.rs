@@ -7,6 +7,7 @@ pub(super) mod listen;
 pub mod notify;
 pub(super) mod policy;
 pub(super) mod push;
+pub(super) mod schedule;
 pub(super) mod self_update;
 pub(super) mod service;
 pub(super) mod snapshot;

@@ -5,6 +5,7 @@ mod git_wins;
 mod ids;
 mod keys;
 mod origins;
+mod outdated;
 mod overlay;
 mod sites;
 #[cfg(test)]
@@ -19,6 +20,7 @@ pub(super) use keys::allowed;
 pub(crate) use keys::{GIT_WINS, IdList, KEY, SITES};
 pub use origins::HostSettings;
 pub(crate) use origins::{Origin, Setting};
+pub(crate) use outdated::excluded_from_outdated;
 pub(crate) use sites::listed_sites;
 
 use super::Service;
@@ -44,6 +46,7 @@ impl Block {
                 }
                 sites::check(&root, &mut sink);
                 git_wins::check(&root, &mut sink);
+                outdated::check(&root, &mut sink);
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

@@ -180,7 +180,9 @@ fn unknown_key(shape: &Shape, path: &str, key: &str) -> ValueError {
     if let Some(near) = nearest(key, shape.keys.keys().copied()) {
         return ValueError::new(message, format!("did you mean {near:?}?"));
     }
-    let elsewhere = FIELDS.iter().find(|field| field.path.split(['.', '[']).any(|p| p == key));
+    // A `schedule` is far more often that of a service than that of `outdated`.
+    let mut usual = FIELDS.iter().filter(|field| field.path != "outdated.schedule");
+    let elsewhere = usual.find(|field| field.path.split(['.', '[']).any(|p| p == key));
     match elsewhere {
         Some(field) => ValueError::new(message, format!("there is a field {}", field.path)),
         None => ValueError::new(message, "keys of your own start with \"x-\""),

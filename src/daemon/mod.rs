@@ -11,6 +11,7 @@ mod heartbeat;
 mod listener;
 mod log_lines;
 mod orders;
+mod outdated;
 mod pace;
 mod pool;
 mod pushes;
@@ -53,6 +54,7 @@ use discovery::Newcomers;
 use healing::ListenAndWatch;
 use health_poll::PollEngine;
 use listener::WebListener;
+use outdated::CheckTags;
 use pace::PublishPace;
 use pool::WorkerPool;
 use queries::Queries;
@@ -116,15 +118,18 @@ impl Setup<'_> {
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let listen = setup.listen_to_engine;
-    run_with(setup, |_| BTreeMap::new(), Arc::new(move |config, faults, _| listen(config, faults)))
+    let listen_to_engine: Arc<ListenAndWatch> =
+        Arc::new(move |config, faults, _| listen(config, faults));
+    run_with(setup, |_| BTreeMap::new(), listen_to_engine, |_, _| Ok(()))
 }
 
-/// The same, with a way to find the health of containers, which is otherwise unknown, and with a
-/// listener that watches it.
+/// The same, with a way to find the health of containers, which is otherwise unknown, a listener
+/// that watches it, and a way to look for newer tags.
 pub(crate) fn run_with(
     setup: Setup<'_>,
     poll: PollEngine,
     listen_to_engine: Arc<ListenAndWatch>,
+    check_tags: CheckTags,
 ) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
@@ -170,6 +175,7 @@ pub(crate) fn run_with(
         listener.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
+        outdated::follow(&mut supervisor, &daemon.config, &queries, check_tags);
         updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;

@@ -57,6 +57,8 @@ pub struct Draft {
     control: Fields,
     #[serde(skip_serializing_if = "Fields::is_empty")]
     docker: Fields,
+    #[serde(skip_serializing_if = "Fields::is_empty")]
+    pub(super) outdated: Fields,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) defaults: BTreeMap<&'static str, serde_json::Value>,
     /// All stacks, also those that a pattern stands for.

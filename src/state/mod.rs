@@ -11,6 +11,7 @@ pub(crate) mod host_files;
 pub(crate) mod images;
 pub mod known_services;
 pub mod leases;
+pub(crate) mod outdated;
 pub mod pause;
 pub(crate) mod record;
 pub mod releases;

@@ -14,6 +14,7 @@ use crate::answers::{CommitAnswer, Scope};
 use crate::problem::Problem;
 use crate::state::SavedWorkEntry;
 use crate::state::history::ProblemSince;
+use crate::state::outdated::CountedReport;
 use crate::state::repository::head::Head;
 use crate::state::runs::last_run::LastRun;
 
@@ -76,6 +77,8 @@ pub struct Document<'s> {
     pushed: Option<&'s PushStatus>,
     /// The state of [self-update](self-update.md); `None` if it was never used.
     self_update: Option<&'s UpdateStatus>,
+    /// The daemon's last check for [newer tags](updates.md#find-newer-tags); `None` without one.
+    outdated: Option<CountedReport>,
     /// Why the configuration or some state cannot be read. The exit code is 1 then.
     errors: Vec<ProblemSince>,
 }
@@ -99,6 +102,13 @@ impl HostStatus {
             author,
             at: *at,
         })
+    }
+
+    /// The last check for newer tags, as far as it is about these services.
+    pub(crate) fn outdated(&self) -> Option<CountedReport> {
+        let mut report = self.services.first()?.tag_report.as_deref()?.clone();
+        report.images.retain(|entry| self.services.iter().any(|it| it.name == entry.service));
+        Some(report.counted())
     }
 
     /// The page of a commit at the forge.
@@ -161,6 +171,7 @@ impl HostStatus {
             leases: &self.leases,
             pushed: self.pushed.as_ref(),
             self_update: self.self_update.as_ref(),
+            outdated: self.outdated(),
             errors: self.problems.iter().map(|error| ProblemSince::new(error, self.at)).collect(),
         }
     }

@@ -20,6 +20,7 @@ use crate::config::checks::risks;
 use crate::events::{self, Concern, OpenProblem};
 use crate::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
 use crate::state::images::engine_folder;
+use crate::state::outdated::LastCheck;
 use crate::state::repository::head::Head;
 use crate::state::repository::local_work;
 use crate::state::runs::pass_problems;
@@ -107,6 +108,9 @@ impl<'c> HostScan<'c> {
         }
         let state = state.under_former_names(&former.renamed);
         let head = Head::load(&state, &config.path).map(Arc::new);
+        let checks_tags = config.here().any(|it| it.host_settings.outdated_schedule.is_some());
+        let tag_report =
+            checks_tags.then(|| LastCheck::of(&state)).flatten().map(|it| Arc::new(it.report));
         for service in config.here() {
             let stored = self.readable(ServiceStatus::read(&state, service, head.clone(), now));
             let Some(mut stored) = stored else { continue };
@@ -114,6 +118,7 @@ impl<'c> HostScan<'c> {
                 let concern = Concern::of_health(&stored.name);
                 stored.unhealthy = open.iter().find(|it| it.concern == concern).cloned();
             }
+            stored.tag_report.clone_from(&tag_report);
             self.status.services.push(stored);
         }
         self.add(Kind::SharedTag, unmanaged::of_shared_tags(&self.status.services));

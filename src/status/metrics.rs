@@ -17,6 +17,7 @@ use crate::decide::timing::supervisor::SupervisedState;
 use crate::events::{self, ServiceTotals};
 use crate::problem::{Cause, Owner};
 use crate::state::StoredKey::Known;
+use crate::state::outdated::{CountedReport, TagState};
 use crate::state::{DataCopy, StateDir};
 use crate::sys::disk::fs::free_bytes;
 use exposition::Exposition;
@@ -90,6 +91,9 @@ pub fn text(config: &Config, status: &HostStatus) -> String {
     }
     services(&mut out, &all);
     answers(&mut out, status);
+    if let Some(last) = status.outdated() {
+        outdated(&mut out, &last);
+    }
     if let Some(live) = &status.live {
         daemon(&mut out, live);
     }
@@ -232,6 +236,20 @@ impl Facts<'_> {
         let last = self.stored.silent_since(self.host.booted_at)?;
         (0..OVERDUE_TICKS)
             .try_fold(last, |at, _| self.service.schedule.next_after(at, &Local, last))
+    }
+}
+
+fn outdated(out: &mut Exposition, CountedReport { report, .. }: &CountedReport) {
+    out.family("outdated_check_timestamp_seconds", "Time of the last check for newer tags.")
+        .sample(&[], seconds(report.checked_at));
+    out.family("outdated_images", "Compose services by the state of their tag at that check.");
+    for state in TagState::ALL {
+        out.sample(&[("state", state.name())], report.with(*state).count());
+    }
+    out.family("image_outdated", "1 for each compose service whose tag had a successor.");
+    let names = report.with(TagState::Outdated).map(|it| (&it.service, &it.compose_service));
+    for (service, compose_service) in BTreeSet::from_iter(names) {
+        out.sample(&[("service", service), ("compose_service", compose_service)], 1);
     }
 }
 

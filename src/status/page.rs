@@ -14,8 +14,10 @@ use sha2::{Digest, Sha256};
 use super::time::{ago, minute};
 use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
 use crate::config::Config;
+use crate::decide::version::is_releases;
+use crate::state::outdated::{CountedReport, TagState};
 use crate::sys::env::hostname;
-use markup::{Aside, commit, escape, in_the_past, with_code, with_commands, with_links};
+use markup::{Aside, commit, escape, in_the_past, link, with_code, with_commands, with_links};
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
@@ -59,6 +61,7 @@ pub(crate) fn render(config: &Config, status: &HostStatus, all: &Conditions) -> 
     let asking = Vec::from_iter(all.with(Urgency::Decision).map(|it| &it.words));
     main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
+    main.extend(status.outdated().map(|it| newer_tags(&it, status.at)));
     main += &footer(status);
     TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
 }
@@ -200,6 +203,23 @@ fn conditions(
         html += "</article>\n";
     }
     html
+}
+
+fn newer_tags(CountedReport { report, counts }: &CountedReport, now: DateTime<Utc>) -> String {
+    let mut html = String::new();
+    for entry in report.with(TagState::Outdated) {
+        let [name, step, file] = [&entry.name(), &entry.step(), &entry.file].map(|it| escape(it));
+        let releases = link(entry.releases.as_deref().filter(|it| is_releases(it)));
+        html += &format!("<p><b>{name}</b> {step} <small>{file}</small>{releases}</p>");
+    }
+    for entry in report.with(TagState::Unknown) {
+        let why = escape(entry.reason.as_deref().unwrap_or_default());
+        html += &format!("<p><b>{}</b> is unknown: {why}</p>", escape(&entry.name()));
+    }
+    let (counts, age) = (counts.in_words(), ago(report.checked_at, now));
+    format!(
+        "<h2>Newer tags</h2>\n<article>{html}<p><small>{counts}; checked {age}</small></p></article>\n"
+    )
 }
 
 fn footer(status: &HostStatus) -> String {

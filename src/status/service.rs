@@ -24,6 +24,7 @@ use crate::state::containers::left_running;
 use crate::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
+use crate::state::outdated::TagReport;
 use crate::state::record::approvals::ApprovalRequest;
 use crate::state::record::consent::ConsentRequest;
 use crate::state::repository::head::Head;
@@ -68,6 +69,8 @@ pub struct ServiceStatus {
     pub(crate) answers: ServiceAnswers,
     /// True if somebody has asked for it by name.
     pub(super) is_named: bool,
+    /// The host's last check for newer tags, for which `HostStatus` can gain no field.
+    pub(super) tag_report: Option<Arc<TagReport>>,
 }
 
 /// A service in the document.
@@ -257,6 +260,7 @@ impl ServiceStatus {
             unhealthy: None,
             removal: None,
             is_named: false,
+            tag_report: None,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
             is_outside_windows: window::opening(&windows, now, &Local) != Opening::Open,

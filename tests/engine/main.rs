@@ -129,6 +129,7 @@ mod images {
     pub mod aging_host;
     pub mod min_age;
     pub mod mounted;
+    mod outdated;
     pub mod updates;
     pub mod way_back;
 }

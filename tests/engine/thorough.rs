@@ -154,6 +154,7 @@ mod images {
     pub mod engine_settings;
     pub mod made_here;
     pub mod min_age_cases;
+    mod outdated_cases;
     pub mod platform;
     pub mod prune;
     pub mod pull;

@@ -121,7 +121,7 @@ pub enum Machine {
 }
 
 impl Machine {
-    fn architecture(self) -> &'static str {
+    pub fn architecture(self) -> &'static str {
         match (self, std::env::consts::ARCH) {
             (Machine::Here, "x86_64") => "amd64",
             (Machine::Here, "aarch64") => "arm64",

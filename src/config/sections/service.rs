@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::acknowledge;
 use super::lease::{self, Lease};
+use super::schedule::read_schedule;
 use crate::config::discover::catalogue::Member;
 use crate::config::place::PlaceKind;
 use crate::config::read::{Found, Reader};
@@ -431,26 +432,6 @@ fn check_decryption(reader: &mut Reader, opens_files: bool) {
             );
         }
     }
-}
-
-fn read_schedule(reader: &mut Reader) -> Option<Schedule> {
-    let Some(found) = reader.find("schedule") else {
-        return parse_schedule(reader.preset("schedule")).ok();
-    };
-    let schedule = reader.optional("schedule", parse_schedule)?;
-    for warning in schedule.warnings() {
-        let (offset, path) = (found.node.offset, found.path.clone());
-        reader.sink.warning_of(&Cause::AmbiguousSchedule, offset, path, warning.into());
-    }
-    Some(schedule)
-}
-
-fn parse_schedule(text: &str) -> Result<Schedule, ValueError> {
-    Schedule::parse(text).map_err(|error| ValueError {
-        message: error.message,
-        hint: error.hint,
-        within: Some(error.offset),
-    })
 }
 
 /// Reads `contained.allow`. The list is empty if `contained` is present and allows nothing.

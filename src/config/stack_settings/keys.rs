@@ -14,6 +14,10 @@ pub(crate) const SITES: &str = "sites";
 /// The key of the list of files that are configuration, although a container writes them.
 pub(crate) const GIT_WINS: &str = "git_wins";
 
+/// The key of the settings for the report of newer tags, and that of their one list.
+pub(super) const OUTDATED: &str = "outdated";
+pub(super) const EXCLUDE: &str = "exclude";
+
 /// The lists of IDs with which a commit answers a question of renew.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum IdList {
@@ -46,6 +50,8 @@ pub(in crate::config) fn allowed() -> &'static Shape {
         ] {
             shape.keys.insert(key, Shape { field: Some(field), ..Shape::default() });
         }
+        let exclude = Shape { field: Some(&fields::OUTDATED_EXCLUDE), ..Shape::default() };
+        shape.keys.entry(OUTDATED).or_default().keys.insert(EXCLUDE, exclude);
         shape
     });
     &SHAPE

@@ -9,6 +9,7 @@ use crate::config::fields::CommitMay;
 use crate::config::json::{self, Node, Value};
 use crate::config::read::Reader;
 use crate::config::unknown_keys::{Shape, is_foreign, join};
+use crate::decide::timing::schedule::Schedule;
 
 /// A place that may have a setting, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +45,8 @@ pub struct HostSettings {
     pub(super) verify_sites: Option<bool>,
     /// `self_update.own_stack`, for which `SelfUpdate` can gain no field. All services have the same value.
     pub(crate) updates_own_stack: bool,
+    /// `outdated.schedule`, for which `Config` can gain no field. All services have the same value.
+    pub(crate) outdated_schedule: Option<Schedule>,
 }
 
 /// Shows what has an effect, without the spelling of the values.
@@ -84,7 +87,14 @@ impl HostSettings {
         }
         own_names.retain(|name| !is_foreign(name));
         let (values, verify_sites) = (values.into_values().collect(), reader.flag("verify.sites"));
-        HostSettings { reads_stacks, values, own_names, verify_sites, updates_own_stack: false }
+        HostSettings {
+            reads_stacks,
+            values,
+            own_names,
+            verify_sites,
+            updates_own_stack: false,
+            outdated_schedule: None,
+        }
     }
 
     /// Returns true if `verify.sites` is on.

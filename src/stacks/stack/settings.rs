@@ -13,7 +13,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::config::stack_settings::{
-    Block, GIT_WINS, KEY, Origin, SITES, Setting, listed_files, listed_sites,
+    Block, GIT_WINS, KEY, Origin, SITES, Setting, excluded_from_outdated, listed_files,
+    listed_sites,
 };
 use crate::config::value::ValueError;
 use crate::config::{Diagnostic, Extent, Service};
@@ -195,6 +196,7 @@ impl DeclaredSettings {
             self.errors.push(stack.finding(&format!("{KEY}.{SITES}"), problem));
         }
         self.check_files(stack, &block);
+        self.check_exclusions(stack, &block);
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
             // A value in the service's own entry in renew.json wins over the one from the commit.
@@ -220,6 +222,18 @@ impl DeclaredSettings {
             self.values.push((setting, (file.to_owned(), line)));
         }
         self.blocks.push(block);
+    }
+
+    /// Warns of the entries of `outdated.exclude` that name no compose service.
+    fn check_exclusions(&mut self, stack: &Declaration<'_>, block: &Block) {
+        let Some(names) = stack.names else { return };
+        for name in
+            excluded_from_outdated(&block.settings).into_iter().filter(|it| !names.contains(*it))
+        {
+            let message = format!("has {name}, which is not a compose service of this stack");
+            let problem = ValueError::new(message, hint_for_name(name, names));
+            self.warnings.push(stack.finding(&format!("{KEY}.outdated.exclude"), problem));
+        }
     }
 
     /// Finds the entries of `git_wins` that are folders, or that no container of the stack can write.

@@ -207,6 +207,19 @@ fn an_encrypted_env_file_that_reaches_no_container_is_named() {
 }
 
 #[test]
+fn newer_tags_are_looked_for_unless_a_bot_does_that() {
+    for (file, has_bot) in [
+        ("a/renovate.json", false),
+        ("renovate.json5", true),
+        (".renovaterc", true),
+        (".github/dependabot.yml", true),
+    ] {
+        let written = init(&repository(&["a"], &[(file, "{}")]), &[]).config["outdated"].take();
+        assert_eq!(written, if has_bot { Value::Null } else { json!({ "schedule": "0 8 * * 1" }) });
+    }
+}
+
+#[test]
 fn arcane_is_left_out_and_a_vault_is_called_encrypted() {
     let arcane = "services: {arcane: {image: 'ghcr.io/getarcaneapp/arcane:latest'}}";
     let files = [("ui/compose.yaml", arcane), ("a/.env", "$ANSIBLE_VAULT;1.1;AES256\n3061\n")];

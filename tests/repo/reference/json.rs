@@ -13,6 +13,7 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("wait", "cli/wait.rs", "Document"),
     ("history", "cli/history.rs", "Document"),
     ("why", "cli/why.rs", "Document"),
+    ("outdated", "cli/outdated.rs", "Document"),
     ("test-notice", "cli/test_notice.rs", "Document"),
     ("doctor", "cli/doctor.rs", "Document"),
     ("validate", "cli/validate.rs", "ComposeReport"),

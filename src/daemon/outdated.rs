@@ -1,0 +1,79 @@
+//! Looks for newer tags at the times of `outdated.schedule`. No run waits for that, and no stop does.
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use chrono::Local;
+
+use super::queries::Queries;
+use super::supervisor::Supervisor;
+use crate::config::Config;
+use crate::decide::timing::schedule::Schedule;
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::state::outdated::LastCheck;
+use crate::sys::threads::stop::Stop;
+use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
+
+/// Makes one check, and tells of its result.
+pub type CheckTags = fn(&Config, Stop) -> Result<(), Problem>;
+
+const NAME: &str = "outdated";
+/// The longest sleep. A clock that was set, or a host that was suspended, is noticed after it.
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// Starts, restarts or stops the component as `config` says.
+pub fn follow(
+    supervisor: &mut Supervisor,
+    config: &Config,
+    queries: &Arc<Queries>,
+    check: CheckTags,
+) {
+    let schedule = config.here().find_map(|it| it.host_settings.outdated_schedule.as_ref());
+    supervisor.ensure(NAME, schedule.map(|it| format!("{it:?}")), || {
+        let (queries, schedule) = (Arc::clone(queries), schedule.cloned());
+        Box::new(move |ending: &StoppableWait, ready: &dyn Fn()| {
+            ready();
+            schedule.iter().for_each(|it| keep_to(it, &queries, check, ending));
+            Ok(())
+        })
+    });
+}
+
+/// Starts a check at each time of the `schedule`, until `ending`. One that was missed since the last is
+/// made up for at once.
+fn keep_to(schedule: &Schedule, queries: &Queries, check: CheckTags, ending: &StoppableWait) {
+    let last = LastCheck::of(&StateDir::at(&queries.shared.config().state_dir));
+    let began = queries.clock.now();
+    let mut after = last.map_or(began, |it| it.report.checked_at.min(began));
+    let (anchor, stop, mut running) = (after, Stop::default(), None::<JoinHandle<()>>);
+    loop {
+        let now = queries.clock.now();
+        let next = schedule.next_after(after, &Local, anchor);
+        if next.is_some_and(|it| it <= now) {
+            after = now;
+            if running.as_ref().is_none_or(JoinHandle::is_finished) {
+                running = start(queries.shared.config(), check, stop.clone());
+            }
+            continue;
+        }
+        let pause = next.and_then(|it| (it - now).to_std().ok()).unwrap_or(PAUSE_MAX);
+        if !matches!(ending.wait(None, Some(pause.min(PAUSE_MAX))), Ok(Woken::Time)) {
+            stop.ask();
+            return;
+        }
+    }
+}
+
+fn start(config: Arc<Config>, check: CheckTags, stop: Stop) -> Option<JoinHandle<()>> {
+    let work = move || {
+        if let Err(problem) = check(&config, stop.clone())
+            && !stop.is_asked()
+        {
+            log::warn!("the check for newer tags has failed: {problem}");
+        }
+    };
+    let started = thread::Builder::new().name(NAME.to_owned()).spawn(work);
+    started.inspect_err(|cause| log::warn!("the check for newer tags cannot begin: {cause}")).ok()
+}

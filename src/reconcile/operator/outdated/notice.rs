@@ -1,0 +1,97 @@
+//! Tells of the successors that no earlier notice has named, and stores the report for the status.
+
+use std::collections::BTreeSet;
+
+use crate::config::Config;
+use crate::events::{self, Event};
+use crate::problem::Problem;
+use crate::state::StateDir;
+use crate::state::outdated::{LastCheck, TagEntry, TagReport, TagState};
+
+const REASON: &str = "newer_tags";
+/// What fits into a notice beside its last sentence.
+const LIST_BYTES_MAX: usize = 1000;
+
+/// The notice comes first, so that a kill repeats it rather than losing it.
+///
+/// # Errors
+/// Fails if the report cannot be stored.
+pub(crate) fn announce_outdated(config: &Config, report: TagReport) -> Result<(), Problem> {
+    let state = StateDir::at(&config.state_dir);
+    let mut last = LastCheck::of(&state).unwrap_or_default();
+    if let Some(message) = message(&take_news(&mut last, &report)) {
+        let event = Event::Announcement { reason: REASON, message: &message };
+        events::publish(config, report.checked_at, None, event);
+    }
+    if let Some(TagEntry { image, reason: Some(why), .. }) = report.with(TagState::Unknown).next() {
+        let n_unknown = report.with(TagState::Unknown).count();
+        log::warn!(
+            "the newer tags of {n_unknown} images are unknown, such as those of {image}: {why}"
+        );
+    }
+    last.report = report;
+    last.store(&state)
+}
+
+/// Returns the entries with a successor that was not told, and notes them as told. What was told of an
+/// unknown image stays, or it would be news again after each outage of its registry.
+fn take_news<'r>(last: &mut LastCheck, report: &'r TagReport) -> Vec<&'r TagEntry> {
+    for (service, told) in &mut last.told {
+        told.retain(|name, _| {
+            let mut own = report.images.iter().filter(|it| it.service == *service);
+            own.any(|it| {
+                it.state != TagState::Current && [name.as_str(), ""].contains(&&*it.compose_service)
+            })
+        });
+    }
+    last.told.retain(|_, told| !told.is_empty());
+    let mut news = Vec::new();
+    for entry in report.with(TagState::Outdated) {
+        let of_service = last.told.entry(entry.service.clone()).or_default();
+        let told: &mut BTreeSet<String> =
+            of_service.entry(entry.compose_service.clone()).or_default();
+        let n_told = told.len();
+        told.extend(entry.successors().into_iter().map(str::to_owned));
+        news.extend((told.len() > n_told).then_some(entry));
+    }
+    news
+}
+
+fn message(news: &[&TagEntry]) -> Option<String> {
+    let mut items = Vec::new();
+    let mut n_bytes = 0;
+    for item in news.iter().map(|it| format!("{} {}", it.name(), it.step())) {
+        n_bytes += item.len() + "; ".len();
+        if n_bytes > LIST_BYTES_MAX {
+            items.push(format!("and {} more", news.len() - items.len()));
+            break;
+        }
+        items.push(item);
+    }
+    (!items.is_empty()).then(|| format!("{}. `renew outdated` lists all", items.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_successor_is_news_once_also_across_an_outage() {
+        let mut last: LastCheck =
+            serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
+                .unwrap();
+        let (first, mut report) = (last.report.images[0].clone(), last.report.clone());
+        let unread =
+            TagEntry { state: TagState::Unknown, compose_service: String::new(), ..first.clone() };
+        let newer = TagEntry { newest: Some("18.2".to_owned()), ..first.clone() };
+        let told = "shop/db 17.2 -> 17.5 or 18.2. `renew outdated` lists all";
+        for (entry, expected) in
+            [(&first, None), (&unread, None), (&first, None), (&newer, Some(told)), (&newer, None)]
+        {
+            report.images = vec![entry.clone()];
+            assert_eq!(message(&take_news(&mut last, &report)).as_deref(), expected);
+        }
+        let many = message(&[&first; 100]).unwrap();
+        assert!(many.len() < 1100 && many.contains("; and 67 more."), "{many}");
+    }
+}
