@@ -61,10 +61,10 @@ fn a_400_is_undone_behind_caddy_and_nginx_and_a_new_class_is_told() {
         host.keeps("shop", &plain_app(403), &listed("2m"));
         host.has_told("the reply of shop.test has changed (before: status 200; now: status 403)");
         assert_eq!(host.keeps("shop", &plain_app(401), &listed("2m")), "[]");
-        let respelt = json!({ "sites": ["http://shop.test"] });
+        let respelt = json!({ "sites": ["https://shop.test"] });
         assert_eq!(host.keeps("shop", &plain_app(403), &respelt), "[]");
         host.keeps("shop", &plain_app(200), &json!({ "sites": [] }));
-        host.has_told("the site http://shop.test/ was removed");
+        host.has_told("the site https://shop.test/ was removed");
     }
 }
 

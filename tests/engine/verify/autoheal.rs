@@ -20,7 +20,9 @@ fn well_from(nth: u32) -> String {
 #[test]
 fn an_update_that_is_restarted_for_being_unhealthy_is_rolled_back() {
     let Some(sandbox) = running(json!({}), &web("1", &well_from(1))) else { return };
-    push(&sandbox, &(web("2", &well_from(99)) + "x-renew: {verify: {timeout: 30s}}"));
+    // With a short check, `verify.timeout` ends between two unhealthy moments.
+    let sick = well_from(99).replace("retries", "timeout: 1s, retries");
+    push(&sandbox, &(web("2", &sick) + "x-renew: {verify: {timeout: 30s}}"));
     beside_autoheal(&sandbox, || sandbox.renew(["sync"])).expect(2).shows(&["rolled_back"]);
     sandbox.comes_up_as("web", "web:1");
 }

@@ -37,12 +37,12 @@ impl Declared {
     pub fn push(&self, sandbox: &Sandbox) {
         let Declared { version, schema, level, flaw, git_wins } = *self;
         let listed = if git_wins { format!("git_wins: [{CONFIG}], ") } else { String::new() };
-        let (word, interval) = match flaw {
-            Flaw::Crash => ("crash", 1),
-            Flaw::Sick => ("sick", 4),
-            Flaw::None | Flaw::BadLevel | Flaw::BadFile => ("none", 1),
+        // The time of a sick version ends between two unhealthy moments.
+        let (word, timing, timeout) = match flaw {
+            Flaw::Crash => ("crash", "interval: 1s", "2m"),
+            Flaw::Sick => ("sick", "interval: 5s, timeout: 1s", "23s"),
+            Flaw::None | Flaw::BadLevel | Flaw::BadFile => ("none", "interval: 1s", "2m"),
         };
-        let timeout = if flaw == Flaw::Sick { "15s" } else { "2m" };
         let stack = format!(
             "x-renew: {{{listed}verify: {{timeout: {timeout}}}}}
 services:
@@ -52,7 +52,7 @@ services:
     labels: {{edition: '{version}'}}
     command: [sh, /run.sh]
     environment: [SCHEMA={schema}, FLAW={word}]
-    healthcheck: {{test: 'test -s /loaded -a {word} != sick', interval: {interval}s, retries: 3}}
+    healthcheck: {{test: 'test -s /loaded -a {word} != sick', {timing}, retries: 3}}
     volumes: [./run.sh:/run.sh:ro, ./conf:/conf, ./data:/data]
 "
         );
