@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use super::model_slots::ModelSlots;
 use super::remote::RemoteRequests;
 use crate::docker::digest::Digest;
 use crate::state::Silences;
+use crate::sys::disk::fs::Stamp;
 use crate::sys::threads::mutex::locked;
 
 /// The age at which a digest is dropped, because no stack seems to use its tag any more.
@@ -29,6 +31,8 @@ pub struct ProcessCache {
     pub(crate) download: Arc<DownloadSlot>,
     /// The last output of each service's `env_command`.
     pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
+    /// The writable mounts in the working tree of each service that has no record yet.
+    pub(crate) tree_mounts: Mutex<BTreeMap<String, TreeMounts>>,
     pub(crate) models: ModelSlots,
     pub(crate) run_requests: RunRequests,
     rate_limits: Mutex<BTreeMap<String, RateLimit>>,
@@ -38,6 +42,18 @@ pub struct ProcessCache {
     timeouts: Mutex<BTreeMap<String, Duration>>,
     /// The registries that have answered the engine's last lookup, or are being tried.
     through_engine: Mutex<BTreeMap<String, Reached>>,
+}
+
+/// The writable mounts of a service's stacks as they are checked out.
+#[derive(Debug, Clone)]
+pub(crate) struct TreeMounts {
+    /// The monotonic time at which compose has read them.
+    pub at: Duration,
+    /// The service's stacks and profiles at that time.
+    pub selection: (Vec<Vec<PathBuf>>, Vec<String>),
+    /// The files that compose may have read.
+    pub inputs: Vec<(PathBuf, Stamp)>,
+    pub sources: Vec<PathBuf>,
 }
 
 /// The way in which a run asks the daemon's scheduler for the run of a service.

@@ -73,6 +73,7 @@ mod crossings {
     }
 }
 mod daemon {
+    mod growth;
     pub mod lifecycle;
     pub mod memory;
     pub mod overdue;

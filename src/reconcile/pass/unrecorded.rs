@@ -5,13 +5,27 @@
 //! instead of being reset to git's version. But a stack that renew first meets while it is down has
 //! no containers to show its mounts. Its own run would find them too late, since the branch and the
 //! paths that no service uses move first.
+//!
+//! Under the daemon each run has a pass of its own. So what compose has said of a service is kept while
+//! its files stay as they are, or a first round would read every stack once for each of the others.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
 
+use crate::clients::Clients;
+use crate::clients::process_cache::TreeMounts;
+use crate::config::default_files::ENV;
+use crate::config::{Config, Service};
 use crate::stacks::model::Model;
 use crate::stacks::model::storage::mounts::writable;
 use crate::stacks::source::worktree::Worktree;
-use crate::stacks::stack::working_tree::in_working_tree;
+use crate::stacks::stack::working_tree::without_reach;
+use crate::sys::disk::fs::Stamp;
+use crate::sys::threads::mutex::locked;
+
+/// A stack that does not resolve may lack a file that is not among its known inputs.
+const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// Lets compose read the checked-out stacks of the services without a record, and notes their
 /// writable mounts. That is needed only if the working tree has an edit outside the known mounts.
@@ -22,10 +36,45 @@ pub fn learn_mounts(worktree: &Worktree<'_>) {
         return;
     }
     for service in config.here().filter(|service| !state.has_record(service.name.as_str())) {
-        // A stack that does not resolve is reported later, by the run of its service.
-        for stack in in_working_tree(clients, config, service).unwrap_or_default() {
-            let sources = writable(Model::new(&stack.model));
-            worktree.diff().learn_mounts(service.name.as_str(), sources, BTreeSet::new());
-        }
+        let sources = mounts_of(clients, config, service).sources;
+        worktree.diff().learn_mounts(service.name.as_str(), sources, BTreeSet::new());
     }
+}
+
+fn mounts_of(clients: &Clients<'_>, config: &Config, service: &Service) -> TreeMounts {
+    let (cache, now) =
+        (clients.process_cache().map(|it| &it.tree_mounts), clients.clock.monotonic());
+    let selection = (service.stacks.clone(), service.profiles.clone());
+    let is_fresh = |known: &TreeMounts| {
+        now < known.at + KEPT_FOR
+            && known.selection == selection
+            && known.inputs.iter().all(|(file, stamp)| Stamp::of(file) == *stamp)
+    };
+    let known = cache.and_then(|all| locked(all).get(service.name.as_str()).cloned());
+    if let Some(known) = known.filter(is_fresh) {
+        return known;
+    }
+    // The usual inputs are stamped before compose reads them, so that a write meanwhile is noticed.
+    let own = service.stacks.iter().flatten().map(|file| config.repo.dir.join(file));
+    let usual =
+        own.flat_map(|file| [file.with_file_name(ENV), file]).chain(service.env_file.clone());
+    let stamped = |file: PathBuf| {
+        let stamp = Stamp::of(&file);
+        (file, stamp)
+    };
+    let mut found = TreeMounts {
+        at: now,
+        selection,
+        inputs: usual.map(stamped).collect(),
+        sources: Vec::new(),
+    };
+    // A stack that does not resolve is reported later, by the run of its service.
+    for stack in without_reach(clients, config, service).unwrap_or_default() {
+        found.sources.extend(writable(Model::new(&stack.model)));
+        found.inputs.extend(stack.files.into_iter().map(stamped));
+    }
+    if let Some(all) = cache.filter(|_| !clients.cancel.is_set()) {
+        locked(all).insert(service.name.to_string(), found.clone());
+    }
+    found
 }

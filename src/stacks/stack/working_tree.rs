@@ -50,11 +50,35 @@ pub fn in_working_tree(
     config: &Config,
     service: &Service,
 ) -> Result<Vec<TreeStack>, Problem> {
-    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
-    let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
     let repository = open(clients, config, service.timeouts.git);
     // The files that git tracks, or `None` if the repository cannot be read.
     let tracked = repository.and_then(|repository| tracked::list(&repository)).ok();
+    let top = tree_top(&config.repo.dir);
+    resolve(clients, config, service, |scan| {
+        Ok(with_untracked(scan.reached()?, &top, tracked.as_ref()))
+    })
+}
+
+/// The same, but `reached` stays empty, which saves a run of compose.
+///
+/// # Errors
+/// Fails if compose is missing or cannot resolve a stack.
+pub(crate) fn without_reach(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+) -> Result<Vec<TreeStack>, Problem> {
+    resolve(clients, config, service, |_| Ok(Reached::default()))
+}
+
+fn resolve(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+    reach: impl Fn(&FileScan<'_>) -> Result<Reached, Problem>,
+) -> Result<Vec<TreeStack>, Problem> {
+    let (top, here) = (tree_top(&config.repo.dir), real(&config.repo.dir));
+    let (compose, temp) = (clients.compose()?, sys::disk::trust::temp_dir());
     // Compose must never get files of a contained service that the scan below could not check.
     let authors = if service.contained.is_some() { Authors::Contained } else { Authors::Trusted };
     let mut stacks = Vec::new();
@@ -74,7 +98,7 @@ pub fn in_working_tree(
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
         // Look for paths outside git under the project name that compose has chosen.
         scan.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = with_untracked(scan.reached()?, &top, tracked.as_ref());
+        let reached = reach(&scan)?;
         stacks.push(TreeStack { model, folder: scan.scope.directory, files, reached });
     }
     Ok(stacks)

@@ -75,6 +75,24 @@ fn a_stack_that_is_down_at_its_takeover_keeps_files_outside_its_folder() {
 }
 
 #[test]
+fn the_daemon_keeps_such_files_too_if_its_checkout_is_behind() {
+    let Some(sandbox) = pushed() else { return };
+    let apart = format!("name: SANDBOX\n{}", stack_with("1", &MOUNTS.replace("./", "../")));
+    sandbox.commit(&[("app/compose.yaml", &apart), ("a/compose.yaml", SIDE)], "Two folders");
+    let service = |name| json!({ "name": name, "compose_files": [format!("{name}/compose.yaml")] });
+    sandbox.config(json!([service("a"), service("app")]));
+    sandbox.amend_config(|config| {
+        (config["workers"], config["run_on_start"]) = (json!(1), json!(true))
+    });
+    sandbox.host_pull();
+    shell(&sandbox, "cd SANDBOX; echo a >>acme.json; echo a >>data/db");
+    let head = sandbox.commit(&[("README", "Newer")], "One more");
+    let _daemon = sandbox.start_renew(["run"]);
+    sandbox.renew(["wait", "--commit", &head]).expect(0);
+    assert_rows(&sandbox, "a");
+}
+
+#[test]
 fn a_file_that_is_written_while_its_change_waits_is_not_taken_for_the_new_one() {
     let Some(sandbox) = pushed() else { return };
     sandbox.renew(["sync"]).expect(0);
