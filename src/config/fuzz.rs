@@ -28,6 +28,7 @@ pub(crate) const PARSERS: &[Parser] = &[
             "config/last_good.rs",
             "config/mod.rs",
             "config/read.rs",
+            "config/sections/schedule.rs",
             "config/sections/service.rs",
             "config/json.rs",
         ],
