@@ -144,7 +144,10 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
     (&["Network"], "it takes a network, as the histories have"),
     (&["Writer"], "it takes a second writer, as the histories of writers have"),
     (&["Frozen", "Rename"], "they block as a refusal does"),
-    (&["EmptyHeir"], "it takes a rename with an anonymous volume, as the histories of writers have"),
+    (
+        &["EmptyHeir"],
+        "it takes a rename with an anonymous volume, as the histories of writers have",
+    ),
     (&["Repaired"], "it holds only the container of renew itself"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["StartOutage"], "nothing starts meanwhile"),

@@ -112,6 +112,7 @@ fn it_gives_its_port_to_a_new_name_and_takes_it_back_under_any_heal() {
     let Some(sandbox) = running(json!({ "heal": "none" }), &stack("db", "db:1")) else { return };
     let before = sandbox.container("db");
     commit(&sandbox, &stack("store", "db:2"));
+    sandbox.renew(["accept", "app"]).expect(0);
     sandbox
         .plan_then_sync(0)
         .assert_actions("db stop orphan\n store start missing\n web none settled");

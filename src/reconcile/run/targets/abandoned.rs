@@ -62,7 +62,12 @@ pub fn guard(
     if heirs.is_empty() && !drops_any || stacks.fallen_back.is_some() {
         return Ok(dangers);
     }
-    let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+    // The container that an heir follows is older than the round, whose runs can so share one list.
+    let (clients, engine) = (scope.cx.clients, scope.cx.clients.engine()?);
+    let containers = match clients.round.earlier_poll(clients.clock).filter(|_| !drops_any) {
+        Some(poll) => poll.all_containers(engine)?.to_vec(),
+        None => engine.all_compose_containers()?,
+    };
     // Each compose service that has to stay as it is, with the heir that is refused.
     let mut roots = Vec::new();
     for left in left_volumes(at, record, &heirs, &containers)? {
