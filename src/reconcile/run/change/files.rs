@@ -179,13 +179,7 @@ fn move_back(
     }
     for (commit, paths) in by_commit {
         if !commit.is_empty() && !paths.is_empty() {
-            going_back::move_back(
-                &scope.cx.worktree,
-                scope.service,
-                &paths,
-                commit,
-                refuse_redirected_mounts,
-            )?;
+            restore_from(scope, commit, &paths)?;
         }
     }
     Ok(())
@@ -223,16 +217,24 @@ fn move_stacks_back(
         let has_moved_early = paths.iter().any(|path| !unmoved.touches(path));
         let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
         if are_worth_restoring && (has_moved_early || may_be_edited) {
-            going_back::move_back(
-                &scope.cx.worktree,
-                scope.service,
-                paths,
-                commit,
-                refuse_redirected_mounts,
-            )?;
+            restore_from(scope, commit, paths)?;
         }
     }
     Ok(())
+}
+
+fn restore_from(
+    scope: RunScope<'_>,
+    commit: &str,
+    paths: &BTreeSet<String>,
+) -> Result<(), Problem> {
+    going_back::move_back(
+        &scope.cx.worktree,
+        scope.service,
+        paths,
+        commit,
+        refuse_redirected_mounts,
+    )
 }
 
 /// Repairs the files that a power cut has torn (left empty or incomplete) and that have not moved
@@ -247,13 +249,7 @@ fn repair_waiting(
         let Some(past) = record.service(&container.key()) else { continue };
         let (commit, paths) = (past.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
         if !commit.is_empty() && !paths.is_empty() && !scope.service.is_observed() {
-            going_back::move_back(
-                &scope.cx.worktree,
-                scope.service,
-                &paths,
-                commit,
-                refuse_redirected_mounts,
-            )?;
+            restore_from(scope, commit, &paths)?;
         }
     }
     Ok(())
