@@ -12,6 +12,7 @@ mod evidence;
 pub mod fetch;
 pub mod folders;
 pub mod formerly_tracked;
+mod hand_started;
 pub mod open;
 mod outlines;
 pub mod path_owners;

@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::target::config_path;
+use super::hand_started::HandStarted;
+use super::target::{TargetChoice, config_path};
 use super::writable::WritableMounts;
 use crate::clients::Clients;
 use crate::config::{Config, Service};
@@ -107,14 +108,15 @@ impl Ownership {
     /// Builds the map from the records of the services.
     ///
     /// A service that never ran has no paths in its record. It is assumed to use the folders of its
-    /// compose files, and whatever is mounted by the containers that compose has made there. A
-    /// service that is not meant for this host uses nothing, since no run would ever check out its
-    /// paths.
+    /// compose files, and whatever is mounted by the containers that compose has made there (see
+    /// `hand_started`). A service that is not meant for this host uses nothing, since no run would
+    /// ever check out its paths.
     pub fn read(
         clients: &Clients<'_>,
         config: &Config,
         git: &Git<'_>,
         state: &StateDir,
+        choice: &TargetChoice,
     ) -> Ownership {
         let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
         // Services that were removed from renew.json may still have containers, whose files must
@@ -136,6 +138,7 @@ impl Ownership {
             all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
         // Now add the configured services that are meant for this host.
+        let mut hand_started = HandStarted::new(clients, git.top());
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
@@ -151,15 +154,9 @@ impl Ownership {
             mounted_by_release.insert(name, mounted);
             writable.add_recorded(name, &record, git.top());
             let Record { mut paths, projects, attempts, left, .. } = record;
-            // The service has never run, so guess its paths. It may have containers from a manual
-            // `docker compose up`.
             if paths.is_empty() {
                 paths = folders(service, git.base());
-                let mounts = mounts_from(clients, &paths, git.top());
-                paths.extend(mounts.iter().filter_map(|mount| inside(&mount.source, git.top())));
-                let sources =
-                    mounts.iter().filter(|it| it.writable).map(|it| real(it.source.as_ref()));
-                writable.add(name, sources, git.top());
+                hand_started.add(name, &paths);
             }
             all.add(name, paths);
             // Enter the service as an owner of its compose services: those of its current release,
@@ -195,7 +192,24 @@ impl Ownership {
         writable.add_former(written, |service, path| {
             mounted_by_release.get(service).is_some_and(|mounted| covers(mounted, path))
         });
-        Ownership { writable: Arc::new(writable), ..all }
+        all.writable = Arc::new(writable);
+        all.add_mounts(hand_started.recent_mounts(), git.top());
+        // A path that no service uses is checked out at once, so that takes a fresh look.
+        let changes = choice.differences.as_ref();
+        if changes.is_none_or(|changes| changes.iter().any(|change| all.is_free(change))) {
+            all.add_mounts(hand_started.present_mounts(), git.top());
+        }
+        all
+    }
+
+    /// Notes that each service uses the source of its mount.
+    fn add_mounts(&mut self, mounts: Vec<(&str, ContainerMount)>, top: &Path) {
+        for (service, mount) in mounts {
+            self.add(service, BTreeSet::from_iter(inside(&mount.source, top)));
+            if mount.writable {
+                Arc::make_mut(&mut self.writable).add(service, [real(mount.source.as_ref())], top);
+            }
+        }
     }
 
     /// Returns a copy for a run of `service` that checks out no file. It lacks the paths that other
@@ -351,16 +365,4 @@ fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
         folders.insert(file.parent().unwrap_or(Path::new("")).to_string_lossy().into_owned());
     }
     folders
-}
-
-/// Asks the engine for the mounts of the containers whose compose project directory is one of the
-/// `folders`. `top` is the root of the working tree.
-fn mounts_from(
-    clients: &Clients<'_>,
-    folders: &BTreeSet<String>,
-    top: &Path,
-) -> Vec<ContainerMount> {
-    // An error of the engine can be ignored here, since it fails the runs anyway.
-    let made_in = |folder| clients.engine().ok()?.made_in(&top.join(folder)).ok();
-    folders.iter().filter_map(made_in).flatten().flat_map(|it| it.mounts).collect()
 }

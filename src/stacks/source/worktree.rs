@@ -110,7 +110,7 @@ impl<'a> Worktree<'a> {
         repository: Option<Repository<'a>>,
         choice: &'a TargetChoice,
     ) -> Worktree<'a> {
-        let ownership = Ownership::read(clients, config, git, state);
+        let ownership = Ownership::read(clients, config, git, state, choice);
         let worktree = Worktree::read_only(clients, config, state, git, choice, ownership);
         Worktree { repository, ..worktree }
     }
