@@ -73,6 +73,7 @@ mod crossings {
     }
 }
 mod daemon {
+    mod counts;
     mod growth;
     pub mod lifecycle;
     pub mod memory;

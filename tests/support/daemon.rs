@@ -23,13 +23,18 @@ impl Sandbox {
 
     /// The id of each service's last finished run.
     pub fn last_runs(&self) -> Option<Vec<Value>> {
+        let services = self.daemon_services()?;
+        Some(services.iter().map(|service| service["last"]["run"].clone()).collect())
+    }
+
+    /// What the daemon says of each service, once it answers and knows any.
+    pub fn daemon_services(&self) -> Option<Vec<Value>> {
         let mut socket = UnixStream::connect(self.state().join("renew.sock")).ok()?;
         socket.set_read_timeout(Some(Duration::from_secs(60))).ok()?;
         socket.write_all(b"GET /status HTTP/1.1\r\nHost: renew\r\n\r\n").ok()?;
         let mut answer = String::new();
         socket.read_to_string(&mut answer).ok()?;
         let status: Value = serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
-        let services = status["daemon"]["services"].as_array().filter(|all| !all.is_empty())?;
-        Some(services.iter().map(|service| service["last"]["run"].clone()).collect())
+        status["daemon"]["services"].as_array().filter(|all| !all.is_empty()).cloned()
     }
 }

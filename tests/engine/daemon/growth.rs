@@ -1,100 +1,232 @@
 //! A stack costs the same on a large host as on a small one. That is counted, and not timed.
+//!
+//! Each story is played with 4 and with 16 stacks. `RENEW=PATH` tries another binary, and
+//! `--nocapture` prints the counts.
 
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::support::{Sandbox, wait_for};
+use super::counts::{Counter, Counts, Runner};
+use crate::sites::host::{Host, app, with};
+use crate::support::{Program, Sandbox, needs};
 
-#[derive(Debug, Clone, Copy, PartialEq)]
+const SIZES: [usize; 2] = [4, 16];
+/// How much a count for each stack may grow from the small host to the large one.
+const GROWTH_LIMIT: f64 = 1.5;
+/// The runs of `compose config` for each stack in a round of the daemon.
+const READS_LIMIT: f64 = 5.0;
+
+#[derive(Debug, Clone, Copy)]
+enum Story {
+    FirstStart(Checkout),
+    Takeover(Checkout),
+    /// New stacks arrive, while the one stack of the host stays behind git.
+    Arrival(Laggard),
+    BumpOfAll,
+    BumpBehindProxy,
+    CrashOfAll,
+}
+
+#[derive(Debug, Clone, Copy)]
 enum Checkout {
+    Current,
     /// The remote has one more commit, which bumps one stack.
     Behind,
     /// A mounted file of one stack has been edited.
     Edited,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Stacks {
-    Down,
-    StartedByHand,
+#[derive(Debug, Clone, Copy)]
+enum Laggard {
+    RolledBack,
+    AwaitsApproval,
 }
 
-fn stack(index: usize, tag: u32) -> (String, String) {
-    let text = format!(
-        "name: SANDBOX-{index}\nservices: {{web: {{image: 'IMAGES/web:{tag}', network_mode: none, \
-         stop_grace_period: 0s, healthcheck: {{test: [NONE]}}, volumes: ['./conf:/conf:ro']}}}}"
-    );
-    (format!("apps/s{index}/compose.yaml"), text)
+/// A test under the daemon and one under `sync` for each story.
+macro_rules! stories {
+    ($($name:ident: $story:expr,)*) => {$(
+        mod $name {
+            use super::*;
+
+            #[test]
+            fn under_the_daemon() {
+                assert_no_growth($story, Runner::Daemon);
+            }
+
+            #[test]
+            fn under_sync() {
+                assert_no_growth($story, Runner::Sync);
+            }
+        }
+    )*};
 }
 
-fn push(sandbox: &Sandbox, files: &[(String, String)]) {
-    sandbox.commit(&Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))), "Stacks");
+stories! {
+    a_first_start: Story::FirstStart(Checkout::Current),
+    a_first_start_behind_the_remote: Story::FirstStart(Checkout::Behind),
+    a_first_start_with_an_edit: Story::FirstStart(Checkout::Edited),
+    a_takeover: Story::Takeover(Checkout::Current),
+    a_takeover_behind_the_remote: Story::Takeover(Checkout::Behind),
+    a_takeover_with_an_edit: Story::Takeover(Checkout::Edited),
+    new_stacks_beside_a_rollback: Story::Arrival(Laggard::RolledBack),
+    new_stacks_beside_a_wait_for_approval: Story::Arrival(Laggard::AwaitsApproval),
+    a_bump_of_all: Story::BumpOfAll,
+    a_bump_of_all_and_their_proxy: Story::BumpBehindProxy,
+    a_crash_of_all: Story::CrashOfAll,
 }
 
-/// The runs of `compose config`, of compose and of git in a daemon's first round, for each stack.
-fn first_round(n_stacks: usize, stacks: Stacks, checkout: Checkout) -> Option<[f64; 3]> {
+fn assert_no_growth(story: Story, runner: Runner) {
+    let [Some(small), Some(large)] = SIZES.map(|n_stacks| play(story, runner, n_stacks)) else {
+        return;
+    };
+    let both = format!("{story:?}, {runner:?}\n{small}\n{large}");
+    eprintln!("{both}");
+    for ((what, small), (_, large)) in small.per_stack().into_iter().zip(large.per_stack()) {
+        assert!(small > 0.0 && large <= small * GROWTH_LIMIT, "{what} grow: {both}");
+    }
+    if runner == Runner::Daemon {
+        assert!(small.reads_per_stack().max(large.reads_per_stack()) <= READS_LIMIT, "{both}");
+    }
+}
+
+fn play(story: Story, runner: Runner, n_stacks: usize) -> Option<Counts> {
+    let all = 0..n_stacks;
+    match story {
+        Story::FirstStart(checkout) => {
+            let sandbox = host_with(n_stacks)?;
+            Some(first_round(&sandbox, checkout, runner, n_stacks))
+        }
+        Story::Takeover(checkout) => {
+            let sandbox = host_with(n_stacks)?;
+            for index in all {
+                sandbox.compose_with_plugins(&format!("-f s{index}/compose.yaml up -d"), &[]);
+            }
+            Some(first_round(&sandbox, checkout, runner, n_stacks))
+        }
+        Story::Arrival(laggard) => arrival(laggard, runner, n_stacks),
+        Story::BumpOfAll => change_of_all(&web(2), is_bumped, runner, n_stacks),
+        Story::BumpBehindProxy => bump_behind_proxy(runner, n_stacks),
+        Story::CrashOfAll => change_of_all(&crashing(), is_rolled_back, runner, n_stacks),
+    }
+}
+
+fn first_round(sandbox: &Sandbox, checkout: Checkout, runner: Runner, n_stacks: usize) -> Counts {
+    let last = n_stacks - 1;
+    match checkout {
+        Checkout::Current => {}
+        Checkout::Behind => push(sandbox, last..n_stacks, &web(2)),
+        Checkout::Edited => {
+            fs::write(sandbox.host.join(format!("s{last}/conf")), "mine\n").expect("a file");
+        }
+    }
+    let counts = Counter::new(sandbox, runner).count_round(n_stacks, exists);
+    assert!(sandbox.containers().len() >= last, "at most the edited stack waits");
+    counts
+}
+
+fn arrival(laggard: Laggard, runner: Runner, n_stacks: usize) -> Option<Counts> {
+    let sandbox = host_with(1)?;
+    let (version, lags): (_, fn(&Value) -> bool) = match laggard {
+        Laggard::RolledBack => (crashing(), is_rolled_back),
+        Laggard::AwaitsApproval => (web(2), |history| history["last"]["result"] == "deferred"),
+    };
+    if let Laggard::AwaitsApproval = laggard {
+        sandbox.compose_with_plugins("-f s0/compose.yaml up -d", &[]);
+        sandbox.amend_config(|config| config["defaults"]["approval"] = json!("images"));
+    }
+    let mut counter = Counter::new(&sandbox, runner);
+    counter.count_round(1, exists);
+    push(&sandbox, 0..1, &version);
+    counter.count_round(1, lags);
+    push(&sandbox, 1..n_stacks, &web(1));
+    let counts = counter.count_round(n_stacks, exists);
+    assert_eq!(sandbox.containers().len(), n_stacks);
+    Some(counts)
+}
+
+fn change_of_all(
+    web: &Value,
+    has_arrived: fn(&Value) -> bool,
+    runner: Runner,
+    n_stacks: usize,
+) -> Option<Counts> {
+    let sandbox = host_with(n_stacks)?;
+    let mut counter = Counter::new(&sandbox, runner);
+    counter.count_round(n_stacks, exists);
+    push(&sandbox, 0..n_stacks, web);
+    Some(counter.count_round(n_stacks, has_arrived))
+}
+
+/// Traefik is one of the stacks, and routes to the others.
+fn bump_behind_proxy(runner: Runner, n_stacks: usize) -> Option<Counts> {
+    needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+    let host = Host::open(&[])?;
+    host.sandbox.amend_config(|config| config["services"] = json!([{ "discover": "*" }]));
+    let apps = Vec::from_iter((1..n_stacks).map(|index| format!("app{index}")));
+    let push = |release: &str| {
+        let released = |service| with(&service, "/environment/RELEASE", release);
+        host.write("proxy", &released(host.traefik(&[])), &Value::Null);
+        apps.iter().for_each(|name| host.write(name, &released(app(name, 200)), &Value::Null));
+        host.push();
+    };
+    push("1");
+    host.sandbox.host_pull();
+    let mut counter = Counter::new(&host.sandbox, runner);
+    counter.count_round(n_stacks, exists);
+    apps.iter().for_each(|name| host.serves(name, 200));
+    push("2");
+    Some(counter.count_round(n_stacks, is_bumped))
+}
+
+/// A host that has cloned so many stacks, and runs none.
+fn host_with(n_stacks: usize) -> Option<Sandbox> {
     let sandbox = Sandbox::open()?;
     sandbox.publish("web:1");
     sandbox.publish("web:2");
-    sandbox.config(json!([{ "discover": "apps/*", "schedule": "@every 365d" }]));
-    sandbox.amend_config(|config| config["run_on_start"] = json!(true));
-    let conf = |index| (format!("apps/s{index}/conf"), "first\n".to_owned());
-    push(&sandbox, &Vec::from_iter((0..n_stacks).flat_map(|it| [stack(it, 1), conf(it)])));
+    sandbox.config(json!([{ "discover": "*" }]));
+    sandbox.amend_config(|config| config["defaults"]["verify"]["timeout"] = json!("4m"));
+    push(&sandbox, 0..n_stacks, &web(1));
     sandbox.host_pull();
-    for index in (0..n_stacks).filter(|_| stacks == Stacks::StartedByHand) {
-        let up = format!("-f apps/s{index}/compose.yaml up -d");
-        sandbox.compose_with_plugins(&up, &[]).expect(0);
+    Some(sandbox)
+}
+
+fn web(tag: u32) -> Value {
+    json!({
+        "image": format!("IMAGES/web:{tag}"), "network_mode": "none", "restart": "unless-stopped",
+        "stop_grace_period": "0s", "volumes": ["./conf:/conf:ro"],
+    })
+}
+
+fn crashing() -> Value {
+    with(&web(2), "/command", json!(["false"]))
+}
+
+/// Pushes these stacks, each with the compose service `web` and the file that it mounts.
+fn push(sandbox: &Sandbox, stacks: std::ops::Range<usize>, web: &Value) {
+    let mut files = Vec::new();
+    for index in stacks {
+        let stack = json!({ "name": format!("SANDBOX-{index}"), "services": { "web": web } });
+        files.push((format!("s{index}/compose.yaml"), stack.to_string()));
+        files.push((format!("s{index}/conf"), "first\n".to_owned()));
     }
-    match checkout {
-        Checkout::Behind => push(&sandbox, &[stack(n_stacks - 1, 2)]),
-        Checkout::Edited => {
-            fs::write(sandbox.host.join(conf(n_stacks - 1).0), "mine\n").expect("a file")
-        }
-    }
-    sandbox.forget_started();
-    let git_calls = sandbox.records_git_calls();
-    let daemon = sandbox.start_renew(["run"]);
-    wait_for("the first round", 900, || {
-        let has_record = |it| sandbox.state().join(format!("history/s{it}.json")).exists();
-        (0..n_stacks).all(has_record).then_some(())
-    });
-    drop(daemon);
-    let started = sandbox.started();
-    let n_configs = started.iter().filter(|it| it.line.contains(" config")).count();
-    let n_git = fs::read_to_string(git_calls).expect("the calls").lines().count();
-    Some([n_configs, started.len(), n_git].map(|count| count as f64 / n_stacks as f64))
+    sandbox.commit(&Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))), "Stacks");
 }
 
-#[track_caller]
-fn assert_no_growth(stacks: Stacks, checkout: Checkout) {
-    let [Some(small), Some(large)] = [4, 16].map(|n| first_round(n, stacks, checkout)) else {
-        return;
-    };
-    eprintln!("{stacks:?} {checkout:?}: {small:?} with 4 stacks, {large:?} with 16");
-    assert!(
-        small.iter().zip(large).all(|(small, large)| large <= small * 1.5),
-        "{small:?} {large:?}"
-    );
-    assert!(small[0] >= 1.0 && small[0].max(large[0]) <= 5.0, "{small:?} {large:?}");
+fn exists(_history: &Value) -> bool {
+    true
 }
 
-#[test]
-fn a_first_start_behind_the_remote() {
-    assert_no_growth(Stacks::Down, Checkout::Behind);
+/// The first change has started the stack.
+fn is_bumped(history: &Value) -> bool {
+    n_entries(history, "changed") == 2
 }
 
-#[test]
-fn a_first_start_with_an_edit() {
-    assert_no_growth(Stacks::Down, Checkout::Edited);
+fn is_rolled_back(history: &Value) -> bool {
+    n_entries(history, "rolled_back") == 1
 }
 
-#[test]
-fn a_takeover_behind_the_remote() {
-    assert_no_growth(Stacks::StartedByHand, Checkout::Behind);
-}
-
-#[test]
-fn a_takeover_with_an_edit() {
-    assert_no_growth(Stacks::StartedByHand, Checkout::Edited);
+fn n_entries(history: &Value, result: &str) -> usize {
+    let entries = history["entries"].as_array().expect("entries");
+    entries.iter().filter(|entry| entry["result"] == result).count()
 }
