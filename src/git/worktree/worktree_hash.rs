@@ -77,9 +77,9 @@ pub(super) fn hash_paths<'p>(
     }
     let (mut found, mut others) = (BTreeMap::new(), Vec::new());
     for (name, expected, stamp) in files {
-        match raw_id(git, name, expected).filter(|oid| *oid == expected.oid) {
-            Some(oid) => _ = found.insert(name, DiskHash { oid, stamp }),
-            None => others.push((name, expected, stamp)),
+        match raw_id(git, name, expected) {
+            Some(oid) if oid == expected.oid => _ = found.insert(name, DiskHash { oid, stamp }),
+            raw => others.push(Unhashed { name, expected, stamp, is_raw_unequal: raw.is_some() }),
         }
     }
     found.extend(hash_regular_files(git, others)?);
@@ -96,12 +96,20 @@ pub(super) fn raw_id(git: &Git<'_>, name: &OsStr, like: &Blob) -> Option<String>
     Some(ObjectFormat::of_id(&like.oid).blob_id(&content))
 }
 
+/// A regular file that git has to hash.
+struct Unhashed<'p, 'b> {
+    name: &'p OsStr,
+    expected: &'b Blob,
+    stamp: Option<Stamp>,
+    is_raw_unequal: bool,
+}
+
 /// Lets git hash files, as it would store them.
 fn hash_regular_files<'p>(
     git: &Git<'_>,
-    files: Vec<(&'p OsStr, &Blob, Option<Stamp>)>,
+    files: Vec<Unhashed<'p, '_>>,
 ) -> Result<BTreeMap<&'p OsStr, DiskHash>, Problem> {
-    let names: Vec<&OsStr> = files.iter().map(|(name, _, _)| *name).collect();
+    let names: Vec<&OsStr> = files.iter().map(|file| file.name).collect();
     let filtered = match hash_files(git, &names, HashMode::Filtered) {
         // Hash the raw bytes: the file never went through the failing filter, or its id is
         // unknowable.
@@ -111,8 +119,9 @@ fn hash_regular_files<'p>(
         hashed => hashed?,
     };
     let (mut hashes, mut other) = (BTreeMap::new(), Vec::new());
-    for ((name, expected, stamp), oid) in files.into_iter().zip(filtered) {
-        if oid != expected.oid {
+    for (Unhashed { name, expected, stamp, is_raw_unequal }, oid) in files.into_iter().zip(filtered)
+    {
+        if oid != expected.oid && !is_raw_unequal {
             other.push((name, expected));
         }
         hashes.insert(name, DiskHash { oid, stamp });
