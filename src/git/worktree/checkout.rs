@@ -32,12 +32,14 @@ pub fn follow(git: &Git<'_>, moves: &Moves<'_>) -> Result<Option<SavedWork>, Pro
     sparse::remove_replaced_files(git, moves, &mut moving)?;
     failing.extend(write_paths(git, moves, &moving)?);
     sparse::update_index(git, moves)?;
-    let leaves = moving.iter().any(|change| change.to.is_none());
-    let stays = !moves.staying.is_empty() || !failing.is_empty();
-    if moves.from.head.id != moves.target.id || leaves || stays {
-        update_index(git, moves, &failing)?;
+    let is_branch_behind = moves.from.head.id != moves.target.id;
+    let mut entries = staying_entries(moves, &failing);
+    let mut changes = moving.iter().chain(&moves.staying).chain(&failing);
+    if is_branch_behind || changes.any(|change| change.to.is_none()) {
+        entries.extend(vanished_entries(git, moves.target)?);
     }
-    if moves.from.head.id != moves.target.id {
+    index::update(git, entries)?;
+    if is_branch_behind {
         let [to, from] = [&moves.target.id, &moves.from.head.id];
         git.check(&["update-ref", "-m", "renew: follow", &moves.from.branch, to, from])?;
         flush::reference(git, &moves.from.branch)?;
@@ -168,11 +170,10 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
     Ok(())
 }
 
-/// Sets the index entries of staying files to the target, so that the files show as modified, and
-/// drops entries that are neither in the target nor on disk. Paths that are added or removed later
-/// keep their state: a file without an entry would never move again. The entry of a written file is the
-/// version that was put there, since its releases may let go of it.
-fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(), Problem> {
+/// The input for the index that sets staying files to the target, so that they show as modified. Paths that
+/// are added or removed later keep their state: a file without an entry would never move again. The entry of
+/// a written file is the version that was put there, since its releases may let go of it.
+fn staying_entries(moves: &Moves<'_>, failing: &[&Move]) -> Vec<u8> {
     let mut feed = Vec::new();
     for change in moves.staying.iter().chain(failing) {
         let entry = match change.written {
@@ -185,13 +186,18 @@ fn update_index(git: &Git<'_>, moves: &Moves<'_>, failing: &[&Move]) -> Result<(
             push_entry(&mut feed, &entry.mode, &entry.oid, &change.name);
         }
     }
-    let nothing = "0".repeat(moves.target.id.len());
-    for line in differences::raw_diff(git, &["--cached", &moves.target.id])? {
+    feed
+}
+
+/// The input for the index that drops the entries which are neither in the target nor on disk.
+fn vanished_entries(git: &Git<'_>, target: &Commit) -> Result<Vec<u8>, Problem> {
+    let (mut feed, nothing) = (Vec::new(), "0".repeat(target.id.len()));
+    for line in differences::raw_diff(git, &["--cached", &target.id])? {
         if line.old.is_none() && git.top.join(&line.name).symlink_metadata().is_err() {
             push_entry(&mut feed, "0", &nothing, &line.name);
         }
     }
-    index::update(git, feed)
+    Ok(feed)
 }
 
 /// Deletes the tracked files of a removed submodule. Untracked files and commits are kept.
