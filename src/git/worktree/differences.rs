@@ -82,6 +82,19 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
     Ok(moves)
 }
 
+/// Returns true if git sees no difference from `target` at or below these paths. That takes one process, however
+/// many other paths differ. Returns false in any doubt, and for a tree with submodules.
+pub(crate) fn is_none_within(git: &Git<'_>, target: &Commit, paths: &BTreeSet<String>) -> bool {
+    let is_plain =
+        gitmodules::followed_paths(git).is_empty() && gitmodules::populated_paths(git).is_empty();
+    if !is_plain || paths.len() > index::PATHS_MAX || paths.contains("") {
+        return false;
+    }
+    let mut args = vec!["diff-index", "--name-only", "--no-renames", &target.id, "--"];
+    args.extend(paths.iter().map(String::as_str));
+    git.check(&args).is_ok_and(|done| done.stdout.is_empty())
+}
+
 /// The move of a submodule whose entry in the index matches the target, if its folder does not.
 fn of_submodule(git: &Git<'_>, name: OsString, index: &IndexEntries) -> Option<Move> {
     let blob = index.paths.get(&name).filter(|blob| blob.mode == SUBMODULE)?;

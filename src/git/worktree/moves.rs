@@ -96,10 +96,10 @@ impl Move {
     }
 
     /// Returns this move as it is after a checkout has set the index entry of the staying path.
-    /// Returns `None` if that may settle the path: the file may match already, or is a submodule.
+    /// Returns `None` if that may settle the path: the file matches already, or is a submodule.
     pub fn after_index_update(&self) -> Option<Move> {
         let is_submodule = self.to.as_ref().is_some_and(|to| to.mode == SUBMODULE);
-        if self.on_disk.is_some() || is_submodule || self.is_left_out || self.written.is_some() {
+        if self.in_place || is_submodule || self.written.is_some() {
             return None;
         }
         let mut updated = self.clone();

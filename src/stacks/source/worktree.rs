@@ -311,16 +311,27 @@ impl<'a> Worktree<'a> {
             let saved =
                 repository.with_repair(&lock, |git| self.move_tree(git, &moving, &staying))?;
             self.report_saved_work(&lock, saved, Some(used));
-            // Compare again while the lock is held: later, git could fail on a file that another
-            // run is just replacing. An error is ignored, since it recurs when the differences are
-            // needed.
-            let _ = self.differences();
+            self.compare_after_move(service, &moving, &staying);
         }
         // Replace the pointer files of Git LFS with their real content.
         if !large.is_empty() {
             repository.with_repair(&lock, |git| git::worktree::lfs::fill_pointers(git, large))?;
         }
         Ok(())
+    }
+
+    /// Compares the tree while the lock is still held: later, git could fail on a file that another run
+    /// is just replacing. If all paths of the service have arrived, those of others are not read again.
+    fn compare_after_move(&self, service: &Service, moved: &[&Move], staying: &[&Move]) {
+        let mut paths = self.ownership.borrow().paths(service.name.as_str());
+        paths.extend(moved.iter().map(|change| change.path.clone()));
+        if let Some(remaining) = after_index_update(staying)
+            && git::worktree::differences::is_none_within(self.git, &self.choice.target, &paths)
+        {
+            self.diff().assume(remaining);
+        }
+        // An error is ignored, since it recurs when the differences are needed.
+        let _ = self.differences();
     }
 
     /// Returns true if a path moves with the files of a service.
@@ -372,13 +383,9 @@ impl<'a> Worktree<'a> {
         if count > 0 {
             let files = if count == 1 { "file" } else { "files" };
             log::info!("checked out {count} {files} of commit {}", short(&target.id));
-        } else {
-            // Only the branch moved, so the differences can usually be derived without git.
-            let remaining: Option<Vec<Move>> =
-                staying.iter().map(|change| change.after_index_update()).collect();
-            if let Some(remaining) = remaining {
-                self.diff().assume(remaining);
-            }
+        } else if let Some(remaining) = after_index_update(staying) {
+            // Only the branch moved, so the differences can be derived without git.
+            self.diff().assume(remaining);
         }
         let mut position = self.position.borrow_mut();
         if position.head != *target {
@@ -413,4 +420,9 @@ impl<'a> Worktree<'a> {
         }
         notes
     }
+}
+
+/// The differences that are left of the `staying` paths after a checkout, if that is certain.
+fn after_index_update(staying: &[&Move]) -> Option<Vec<Move>> {
+    staying.iter().map(|change| change.after_index_update()).collect()
 }
