@@ -149,6 +149,9 @@ impl Git<'_> {
     /// # Errors
     /// When git cannot read it.
     pub fn author_and_subject(&self, commit: &str) -> Result<(String, String), Problem> {
+        if let Some(caption) = description::known_caption(commit) {
+            return Ok((caption.author, caption.subject));
+        }
         let args = ["log", "-1", "--no-show-signature", "--format=%an%x00%s", commit, "--"];
         let text = self.check(&args)?.text();
         let (author, subject) = text.trim_end().split_once('\0').unwrap_or_default();

@@ -32,11 +32,14 @@ pub(crate) struct Caption {
 
 /// The caption of a commit. It takes no process if the commit has just been read.
 pub(crate) fn caption(git: &Git<'_>, commit: &str) -> Result<Caption, Problem> {
-    let found = match known(commit) {
-        None => read(git, &[commit])?.pop(),
-        known => known,
-    };
-    Ok(found.map(|it| it.caption).unwrap_or_default())
+    match known_caption(commit) {
+        Some(caption) => Ok(caption),
+        None => Ok(read(git, &[commit])?.pop().map(|it| it.caption).unwrap_or_default()),
+    }
+}
+
+pub(super) fn known_caption(commit: &str) -> Option<Caption> {
+    known(commit).map(|it| it.caption)
 }
 
 /// Reads the commits that `revisions` name, each once. A tree among them only has to exist.
@@ -53,6 +56,11 @@ pub(in crate::git) fn read(git: &Git<'_>, revisions: &[&str]) -> Result<Vec<Desc
 /// Returns true if `child` has just been read, and has this `parent`.
 pub(in crate::git) fn is_known_parent(parent: &str, child: &str) -> bool {
     known(child).is_some_and(|child| child.parents.iter().any(|id| id == parent))
+}
+
+/// Returns true if `child` has just been read, and is the only commit since `parent`.
+pub(crate) fn is_only_one_since(parent: &str, child: &str) -> bool {
+    known(child).is_some_and(|child| child.parents == [parent])
 }
 
 fn known(id: &str) -> Option<Description> {

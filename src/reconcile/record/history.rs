@@ -16,6 +16,7 @@ use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::decide::version::{Claims, VersionChange};
 use crate::docker::engine::Container;
 use crate::events::{Event, Lasting, RunDetails, RunEvent};
+use crate::git::objects::description::is_only_one_since;
 use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
 use crate::problem::{
@@ -389,7 +390,7 @@ fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
 /// is A. A first deployment has no such commit.
 fn earlier_cause(cx: &Context<'_>, baseline: &Baseline) -> Option<String> {
     let Baseline { from, commit, used, .. } = baseline;
-    if from.is_empty() {
+    if from.is_empty() || is_only_one_since(from, commit) {
         return None;
     }
     let last = cx.git.last_changes(&format!("{from}..{commit}"), used, 1).ok()?.pop()?;
