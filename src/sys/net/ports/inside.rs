@@ -43,7 +43,7 @@ pub(crate) fn host_sockets(numbers: &BTreeSet<u16>) -> Vec<Socket> {
 pub(crate) fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
     let mut open = Vec::new();
     for protocol in [Protocol::Tcp, Protocol::Udp] {
-        let [ipv4, ipv6] = protocol.tables().map(|name| table(container, pid, name));
+        let [ipv4, ipv6] = protocol.tables().map(|name| table_in_use(container, pid, name));
         open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
     }
     open.retain(|entry| entry.port.address.is_none_or(|it| !it.to_canonical().is_loopback()));
@@ -54,6 +54,20 @@ pub(crate) fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
 pub(super) fn table(container: &str, pid: i32, name: &str) -> Option<String> {
     let bytes = fs::read(format!("/proc/{pid}/net/{name}")).ok()?;
     is_in(pid.try_into().ok()?, container).then(|| String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// A [`table`] of sockets, or no text if the kernel counts none of that kind in use. To print a table of
+/// TCP it walks the connections of the whole host, which takes milliseconds even if there are none.
+fn table_in_use(container: &str, pid: i32, name: &str) -> Option<String> {
+    let (counters, unused) = match name {
+        "tcp" => ("sockstat", "TCP: inuse 0 "),
+        "tcp6" => ("sockstat6", "TCP6: inuse 0\n"),
+        _ => return table(container, pid, name),
+    };
+    match table(container, pid, counters) {
+        Some(counts) if counts.contains(unused) => Some(String::new()),
+        Some(_) | None => table(container, pid, name),
+    }
 }
 
 /// The ports of those [`sockets`].
