@@ -40,17 +40,12 @@ pub fn measure(table: &mut Table) {
         let daemon = Daemon::start(&binary, dir.path());
         let pid = Pid::from_child(&daemon.0);
         count_wakes(table, &format!("idle daemon, {name}"), pid);
-        let resident = Figure::Bytes(resident(pid));
+        let memory = Memory::of(pid);
         let budget = |bytes| (name == "shipped").then_some(Figure::Bytes(bytes));
         let what = format!("idle daemon, {SERVICES} services: resident, {name}");
-        table.figure(what, resident, budget(RESIDENT_BUDGET));
-        // The rest is the program's own file, which the kernel can drop at any time.
-        let own = field(Path::new(&format!("/proc/{}", pid.as_raw_nonzero())), "RssAnon:") << 10;
-        table.figure(
-            "  of that, not backed by a file",
-            Figure::Bytes(own),
-            budget(ANONYMOUS_BUDGET),
-        );
+        table.figure(what, Figure::Bytes(memory.resident), budget(RESIDENT_BUDGET));
+        let anonymous = Figure::Bytes(memory.anonymous);
+        table.figure("  of that, not backed by a file", anonymous, budget(ANONYMOUS_BUDGET));
     }
 }
 
@@ -70,9 +65,20 @@ pub fn wakes(pid: Pid) -> u64 {
     tasks.flatten().map(|task| field(&task.path(), "voluntary_ctxt_switches:")).sum()
 }
 
-/// The resident memory in bytes.
-pub fn resident(pid: Pid) -> u64 {
-    field(Path::new(&format!("/proc/{}", pid.as_raw_nonzero())), "VmRSS:") << 10
+/// The memory of a process, in bytes.
+#[derive(Clone, Copy, Default)]
+pub struct Memory {
+    pub resident: u64,
+    /// The rest is the program's own file, which the kernel can drop at any time.
+    pub anonymous: u64,
+}
+
+impl Memory {
+    pub fn of(pid: Pid) -> Memory {
+        let dir = format!("/proc/{}", pid.as_raw_nonzero());
+        let bytes = |name| field(Path::new(&dir), name) << 10;
+        Memory { resident: bytes("VmRSS:"), anonymous: bytes("RssAnon:") }
+    }
 }
 
 fn git(dir: &Path) {

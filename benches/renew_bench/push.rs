@@ -1,7 +1,6 @@
 //! A one-line change from the operator's working tree to its started container: by `renew push`, and
 //! by a git remote with a sync right after it. Also the idle memory that the listener adds.
 
-use std::path::Path;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -57,7 +56,7 @@ fn stack(release: usize) -> String {
 
 fn resident(daemon: &Running) -> u64 {
     std::thread::sleep(Duration::from_secs(3));
-    idle::field(Path::new(&format!("/proc/{}", daemon.pid().as_raw_nonzero())), "VmRSS:") << 10
+    idle::Memory::of(daemon.pid()).resident
 }
 
 /// The time from now until the container that `change` makes has started.

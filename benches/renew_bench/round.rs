@@ -71,7 +71,7 @@ fn rounds(table: &mut Table, host: &Host, period_s: u32) -> [Duration; 2] {
     sleep(Duration::from_millis(1_600) * period_s);
     let before = read();
     sleep(Duration::from_secs(WATCHED_S.into()));
-    let (after, resident) = (read(), idle::resident(daemon.pid()));
+    let (after, resident) = (read(), idle::Memory::of(daemon.pid()).resident);
     daemon.terminate();
     daemon.finish().expect(0);
 
