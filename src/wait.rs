@@ -64,17 +64,26 @@ impl LockWait {
     }
 
     /// Returns the rest of `patience`; `None` once it is used up or renew is asked to stop.
-    pub fn left(&mut self, patience: Duration, waits: (&dyn Clock, &Cancel)) -> Option<Duration> {
-        let (clock, cancel) = waits;
+    pub fn left(
+        &mut self,
+        patience: Duration,
+        clock: &dyn Clock,
+        cancel: &Cancel,
+    ) -> Option<Duration> {
         let now = clock.monotonic();
         let left = patience.saturating_sub(now - *self.began.get_or_insert(now));
         (!left.is_zero() && !cancel.is_set()).then_some(left)
     }
 
     /// Asks for another try. Returns `Ok` once `patience` is used up or renew is asked to stop.
-    pub fn retry(&mut self, patience: Duration, waits: (&dyn Clock, &Cancel)) -> Resumable<()> {
-        match self.left(patience, waits).and(self.began) {
-            Some(began) => Err(Halt::keep_waiting(waits.0, began, WaitReason::Lock)),
+    pub fn retry(
+        &mut self,
+        patience: Duration,
+        clock: &dyn Clock,
+        cancel: &Cancel,
+    ) -> Resumable<()> {
+        match self.left(patience, clock, cancel).and(self.began) {
+            Some(began) => Err(Halt::keep_waiting(clock, began, WaitReason::Lock)),
             None => Ok(()),
         }
     }

@@ -58,7 +58,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     };
     let (signals, id) = (Signals::listen(), args.operands.get(1).map(String::as_str));
     let approved =
-        load::require(file).and_then(|file| approve(file, (name, id), &signals.stop, Actor::Local));
+        load::require(file).and_then(|file| approve(file, name, id, &signals.stop, Actor::Local));
     let code = verb::answer(args, approved, |all| {
         let next = all
             .iter()
@@ -73,24 +73,26 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 /// Carries the command out for an operator of the fleet.
 pub fn remote(
     file: &ConfigFile,
-    change: (&str, Option<&str>),
+    name: &str,
+    id: Option<&str>,
     stop: &Stop,
     actor: Actor<'_>,
 ) -> Result<Value, Problem> {
-    let approved = approve(file, change, stop, actor)
+    let approved = approve(file, name, id, stop, actor)
         .map_err(|mut all| all.pop().unwrap_or_else(Problem::interrupted))?;
     Ok(verb::remote_answer(approved, summary))
 }
 
 fn approve(
     file: &ConfigFile,
-    (name, id): (&str, Option<&str>),
+    name: &str,
+    id: Option<&str>,
     stop: &Stop,
     actor: Actor<'_>,
 ) -> Result<Vec<ApprovedPart>, Vec<Problem>> {
     let (approved, usable) =
         verb::with_incoming(file, &[name.to_owned()], stop, |clients, request, services| {
-            reconcile::approve(clients, request, services[0], (id, &actor.name()))
+            reconcile::approve(clients, request, services[0], id, &actor.name())
         })?;
     if let Some(ApprovalRequest { id, changes, .. }) = &approved {
         actor.record(

@@ -148,8 +148,8 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
         Some(config) => Some(config.state_dir.clone()),
         None => file.map(|file| config::last_good::find_state_dir(&file.path)),
     };
-    let place = (result.config.as_ref(), state_dir.as_deref());
-    let code = print(&result.report, place, signals.exit_code().unwrap_or(code), args);
+    let code = signals.exit_code().unwrap_or(code);
+    let code = print(&result.report, result.config.as_ref(), state_dir.as_deref(), code, args);
     // An operator's `rollback` or `retry` is no time for an update.
     if let Some(config) = result.config.as_ref().filter(|_| !args.dry_run && !args.attended) {
         self_update::after_sync(config, &result.report, signals);
@@ -193,8 +193,8 @@ pub(super) fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> Pas
     {
         let healed = splay::heal(pass_request(&first.config, args, Restart::Done), signals);
         if let Some(report) = healed.filter(|_| !args.json) {
-            let place = (Some(&first.config), Some(&*first.config.state_dir));
-            print(&report, place, exit_code(&report), args);
+            let config = &first.config;
+            print(&report, Some(config), Some(&config.state_dir), exit_code(&report), args);
         }
         signals.sleep(delay);
         first = load()?;
@@ -437,7 +437,8 @@ pub fn exit_code(report: &Report) -> u8 {
 /// otherwise only if it has news, since cron mails all output. Returns the exit code.
 fn print(
     report: &Report,
-    (config, state_dir): (Option<&Config>, Option<&Path>),
+    config: Option<&Config>,
+    state_dir: Option<&Path>,
     code: u8,
     args: &SyncArgs,
 ) -> u8 {
@@ -448,7 +449,7 @@ fn print(
         true => SyncOutput::All(Vec::new()),
         false => {
             let ledger = config.map(events::own_problems).unwrap_or_default();
-            choose_output(report, &args.services, (state_dir, &ledger), audience, now)
+            choose_output(report, &args.services, state_dir, &ledger, audience, now)
         }
     };
     let SyncOutput::All(resolved) = output else { return code };

@@ -145,7 +145,7 @@ fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
         return run_compose(layout, &args.operands, &options);
     }
     let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
-    run_in((layout, &args.operands), &options, SystemClock::default().now(), out, err)
+    run_in(layout, &args.operands, &options, SystemClock::default().now(), out, err)
 }
 
 fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u8 {
@@ -198,11 +198,12 @@ pub fn run(
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> u8 {
-    run_in((Layout { screen: Screen::NARROW, detail: Detail::Brief }, &[]), options, now, out, err)
+    run_in(Layout { screen: Screen::NARROW, detail: Detail::Brief }, &[], options, now, out, err)
 }
 
 fn run_in(
-    (layout, names): (Layout, &[String]),
+    layout: Layout,
+    names: &[String],
     options: &ValidateOptions,
     now: DateTime<Utc>,
     out: &mut dyn io::Write,

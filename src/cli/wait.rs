@@ -127,7 +127,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let last = loop {
         let began = clock.monotonic();
         let left = timeout.saturating_sub(began);
-        let poll = match poll(file, &args.operands, &mut commit, (&signals, left)) {
+        let poll = match poll(file, &args.operands, &mut commit, &signals, left) {
             Ok(poll) => poll,
             Err(problems) => {
                 let status = Overview::of_errors(problems, clock.now());
@@ -159,7 +159,8 @@ fn poll(
     file: Option<&ConfigFile>,
     names: &[String],
     commit: &mut AwaitedCommit,
-    (signals, left): (&Signals, Duration),
+    signals: &Signals,
+    left: Duration,
 ) -> Result<Poll, Vec<Problem>> {
     let config = load::load(file)?.config;
     let mut scan = HostScan::read(&config, SystemClock::default().now(), None);

@@ -38,7 +38,7 @@ impl Block {
                 let document = unknown_keys::document();
                 let entry = document.keys["services"].items.as_deref().unwrap_or(document);
                 for known in [entry, document] {
-                    refuse_forbidden(&mut root, KEY, (known, allowed()), &mut sink);
+                    refuse_forbidden(&mut root, KEY, known, allowed(), &mut sink);
                 }
                 unknown_keys::walk(allowed(), &mut root, KEY, &mut sink);
                 for list in IdList::ALL {
@@ -56,18 +56,13 @@ impl Block {
 }
 
 /// Reports and removes the keys that renew.json knows and a commit may not have.
-fn refuse_forbidden(
-    node: &mut Node,
-    path: &str,
-    (known, allowed): (&Shape, &Shape),
-    sink: &mut Sink,
-) {
+fn refuse_forbidden(node: &mut Node, path: &str, known: &Shape, allowed: &Shape, sink: &mut Sink) {
     let json::Value::Object(members) = &mut node.value else { return };
     members.retain_mut(|member| {
         let path = join(path, &member.key);
         match (known.below(&member.key), allowed.below(&member.key)) {
             (Some(known), Some(allowed)) => {
-                refuse_forbidden(&mut member.node, &path, (known, allowed), sink)
+                refuse_forbidden(&mut member.node, &path, known, allowed, sink)
             }
             (Some(_), None) => {
                 sink.error(

@@ -16,7 +16,7 @@ pub fn check(clients: &Clients<'_>, images: BTreeSet<String>) -> impl Iterator<I
         // The check of the engine has reported if it does not answer.
         let Ok(local) = clients.observed_image(&reference) else { break };
         if let Some(named) = reference.named()
-            && !local.is_some_and(|it| is_only_here(clients, (named, &it), &Images::default()))
+            && !local.is_some_and(|it| is_only_here(clients, named, &it, &Images::default()))
         {
             by_registry.entry(named.registry().to_owned()).or_default().push(named.clone());
         }

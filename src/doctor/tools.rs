@@ -84,7 +84,8 @@ pub fn compose(clients: &Clients<'_>) -> Vec<Finding> {
 }
 
 /// Explains that `version` is older than the given major and minor version, if it is.
-fn shortfall(version: &str, (major, minor): (u32, u32)) -> Option<String> {
+fn shortfall(version: &str, oldest: (u32, u32)) -> Option<String> {
+    let (major, minor) = oldest;
     let numbers = version.split(['.', '-', '+']).map_while(|number| number.parse::<u32>().ok());
     numbers.lt([major, minor]).then(|| format!("{version} is too old: renew needs {major}.{minor}"))
 }

@@ -11,7 +11,8 @@ use crate::sys::net::http::{Client, Http, HttpError, Method, Request};
 /// out whether it has lacked a client certificate.
 pub(crate) fn ask_site(
     site: &Site,
-    (origin, address): (Origin, SocketAddr),
+    origin: Origin,
+    address: SocketAddr,
     timeout: Duration,
 ) -> Reply {
     let reply = get(site, origin, address, timeout);
@@ -53,7 +54,7 @@ mod tests {
         let to_https = &[("Location", "https://shop.invalid/a")];
         let (port, log) = fake::tcp(|_, out| fake::answer(out, 301, to_https, ""));
         let (site, address) = (Site::named("shop.invalid", "/a").unwrap(), ([127, 0, 0, 1], port));
-        let ask = |origin| ask_site(&site, (origin, address.into()), Duration::from_secs(60));
+        let ask = |origin| ask_site(&site, origin, address.into(), Duration::from_secs(60));
         assert_eq!(ask(Origin::Http(80)), Reply::Redirect(301, Destination::Https));
         assert_eq!(ask(Origin::Http(8080)), Reply::Status(301));
         let asked = log.all();

@@ -128,7 +128,8 @@ pub struct Pattern {
 impl Pattern {
     /// A pattern for stacks that are `like` one. `mains` are the first compose files of all stacks.
     pub fn new(
-        (base, depth): (&Path, usize),
+        base: &Path,
+        depth: usize,
         like: &DraftService,
         layout: &Layout,
         mains: &[PathBuf],

@@ -75,7 +75,7 @@ fn find(draft: &Draft, layout: &Layout, mains: &[PathBuf]) -> Vec<Pattern> {
             let mut candidates = wide
                 .into_iter()
                 .chain([(group, depth)])
-                .map(|place| Pattern::new(place, service, layout, mains));
+                .map(|(base, depth)| Pattern::new(base, depth, service, layout, mains));
             patterns.extend(candidates.find(|pattern| fits(pattern, draft)));
         }
     }

@@ -146,7 +146,7 @@ pub fn await_verdict(clients: &Clients<'_>, config: &Config, wait: &mut LockWait
     if change.is_some_and(|change| own::key().is_none_or(|key| change.changing.contains(&key))) {
         let patience =
             config.service(&request.service).map_or(Duration::ZERO, Service::longest_wait);
-        wait.retry(patience, (clients.clock, &clients.cancel))?;
+        wait.retry(patience, clients.clock, &clients.cancel)?;
         // The helper stops this daemon, which must not make the run after all.
         if clients.cancel.is_set() {
             return Err(Problem::interrupted().into());

@@ -235,18 +235,13 @@ pub fn observe(
     }
     // The registries are asked next. They get less time if a container waits to be healed.
     clients.fallback.patience.set(down::patience(effective, &facts, &record, clients.clock.now()));
-    let images = images_of(
-        clients,
-        (service, stacks),
-        (desired, fallback),
-        (&containers, &facts),
-        &mut record,
-    )?;
+    let scope = ImageScope { clients, service, stacks, desired, fallback, containers: &containers };
+    let images = images_of(scope, &facts, &mut record)?;
     // Keep the findings about exited containers, and collect the remaining facts.
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
     let mut begun = begun_changes(&record, &facts, &outgoing, &unproven);
-    begun.extend(stopped_orphans.unfinished((&containers, &facts), &record, &declared));
+    begun.extend(stopped_orphans.unfinished(&containers, &facts, &record, &declared));
     // These are the files that a power cut had damaged when a container started.
     let torn = torn_files::by_container(&cx.state);
     let observed =
@@ -254,15 +249,24 @@ pub fn observe(
     Ok(Observation { observed, containers, outgoing, record, unproven, stopped_orphans })
 }
 
+/// What decides which images a run needs.
+struct ImageScope<'a> {
+    clients: &'a Clients<'a>,
+    service: &'a Service,
+    stacks: &'a Stacks,
+    desired: &'a Desired,
+    fallback: Option<&'a Desired>,
+    containers: &'a [Container],
+}
+
 /// Collects the facts about the images of `desired` and of the `fallback`, and notes their origin
 /// in the `record`.
 fn images_of(
-    clients: &Clients<'_>,
-    (service, stacks): (&Service, &Stacks),
-    (desired, fallback): (&Desired, Option<&Desired>),
-    (containers, facts): (&[Container], &[ContainerFact]),
+    scope: ImageScope<'_>,
+    facts: &[ContainerFact],
     record: &mut Record,
 ) -> Result<BTreeMap<String, ImageFact>, Problem> {
+    let ImageScope { clients, service, stacks, desired, fallback, containers } = scope;
     let sources = Sources::of(stacks, service);
     let aging = Aging::of(desired, &sources);
     let scan = ImageScan { clients, service, aging: &aging, containers };

@@ -195,7 +195,7 @@ pub fn rollback(
     }
     refuse_beside_order(service, &record)?;
     let release = find_release(&state, service, &record, to)?;
-    store_order((&state, &lock), record, order_for(&release, now))?;
+    store_order(&state, &lock, record, order_for(&release, now))?;
     Ok(release)
 }
 
@@ -263,7 +263,8 @@ fn order_for(release: &Release, since: DateTime<Utc>) -> RollbackOrder {
 /// Stores an order in place of an earlier one. Archives the current release, so that it can come
 /// back.
 fn store_order(
-    (state, lock): (&StateDir, &ServiceLock),
+    state: &StateDir,
+    lock: &ServiceLock,
     record: Record,
     order: RollbackOrder,
 ) -> Result<(), Problem> {

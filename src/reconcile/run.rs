@@ -109,8 +109,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 6. Build
         Stage::Build(building, meanwhile, inner) => {
-            heal_meanwhile(scope, record, (meanwhile, inner), building.is_waiting)?;
-            building.advance(scope, plan, record, (applied, report))?;
+            heal_meanwhile(scope, record, meanwhile, inner, building.is_waiting)?;
+            building.advance(scope, plan, record, applied, report)?;
             // Postpone this run if another service has to go first, for example because it creates
             // a network that this one needs.
             handover::yield_to_provider(scope, plan)?;
@@ -125,7 +125,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // A proxy and its apps change one after the other, so that a silent site has one suspect.
         Stage::AwaitTurn(wait, meanwhile, inner) => {
-            heal_meanwhile(scope, record, (meanwhile, inner), wait.has_waited())?;
+            heal_meanwhile(scope, record, meanwhile, inner, wait.has_waited())?;
             wait.advance(scope, plan, record, applied)?;
             Stage::pull(scope, plan, record)?
         }
@@ -133,10 +133,10 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // Check the plan before any container stops.
         Stage::Admit(checks) => {
             let course =
-                checks.advance(scope, plan, (record, applied), &mut report.notes, predict_run)?;
+                checks.advance(scope, plan, record, applied, &mut report.notes, predict_run)?;
             // 9. Go back
             // Restore data from a snapshot first, if that is due.
-            Stage::go_back_or_ahead(course, scope, plan, record, (applied, report))?
+            Stage::go_back_or_ahead(course, scope, plan, record, applied, report)?
         }
         // 10. Take a snapshot
         Stage::Snapshot(snapshotting) => {
@@ -157,7 +157,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 13. Verify
         Stage::Verify(verifying) => match verifying.advance(scope, plan, record, applied)? {
             None => Stage::record_or_roll_back(scope, plan, record, applied)?,
-            Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, (applied, report))?,
+            Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, applied, report)?,
         },
         // 14. Roll back
         Stage::RollBack(turn, inner) => {
@@ -210,7 +210,8 @@ fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progre
 fn heal_meanwhile(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
-    (meanwhile, inner): (&mut Meanwhile, &mut State),
+    meanwhile: &mut Meanwhile,
+    inner: &mut State,
     is_waiting: bool,
 ) -> Resumable<()> {
     if inner.is_some() || is_waiting && meanwhile.needs_healing(scope, record) {
@@ -432,9 +433,9 @@ fn take_lock(cx: &Context<'_>, service: &Service, wait: &mut LockWait) -> Resuma
         }
         Err(busy) if busy.trouble == Trouble::Busy => {
             if cx.clients.urgency.awaits_other_runs {
-                wait.retry(service.longest_wait(), (cx.clients.clock, &cx.clients.cancel))?;
+                wait.retry(service.longest_wait(), cx.clients.clock, &cx.clients.cancel)?;
             } else if cx.queue.has_partner(name) {
-                wait.retry(handover::PARTNER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
+                wait.retry(handover::PARTNER_TIMEOUT, cx.clients.clock, &cx.clients.cancel)?;
             }
             // `retry` leaves through `?` while time remains, so here the run has given up waiting
             // or was not to wait at all.

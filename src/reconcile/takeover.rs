@@ -82,7 +82,7 @@ pub fn take_over(
         }
         // Find the containers to adopt, and then the commits that they may come from.
         let found = find_unrecorded(cx, stack, record, &mut joins)?;
-        let all_unrecorded = later_additions::staying(cx, record, (stack, desired), found)?;
+        let all_unrecorded = later_additions::staying(cx, record, stack, desired, found)?;
         if all_unrecorded.is_empty() {
             continue;
         }

@@ -294,8 +294,8 @@ impl Inspector {
         let neighbours = (awaits || sign.may_be_excused(time))
             .then(|| Neighbours::recalling(clients, seen, &subject.setting, earlier));
         let neighbours = neighbours.transpose()?;
-        let times = (asked, clients.clock.now());
-        let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..polled, times));
+        let now = clients.clock.now();
+        let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..polled, asked, now));
         // `by` names the neighbour that gives the excuse. The match below only notes, for the
         // progress display, what the container waits for.
         let (excuse, by) = found.unwrap_or_default();

@@ -459,7 +459,7 @@ impl<'a> Resolver<'a> {
         spec: &StackSpec,
         env_copy: Option<&TempFile>,
     ) -> Result<Scope, Problem> {
-        scope::in_export((self.git, self.revision.commit), export, spec, env_copy)
+        scope::in_export(self.git, self.revision.commit, export, spec, env_copy)
     }
 
     /// Makes the stack depend on the whole commit, because its inputs cannot be determined.

@@ -227,12 +227,12 @@ impl<'s> From<&'s Pause> for PausePart<'s> {
 impl<'s> FailurePart<'s> {
     fn new(status: &'s RunStatus) -> FailurePart<'s> {
         let RunStatus { result, error, gate, waits, since, until } = status;
-        let error = error.as_ref().map(|problem| with_since((problem, *since)));
+        let error = error.as_ref().map(|problem| with_since(problem, *since));
         FailurePart { result, error, gate, waits, since: *since, until: *until }
     }
 }
 
-fn with_since((problem, since): (&StoredProblem, DateTime<Utc>)) -> ProblemSince {
+fn with_since(problem: &StoredProblem, since: DateTime<Utc>) -> ProblemSince {
     ProblemSince { problem: problem.clone(), since }
 }
 
@@ -467,7 +467,10 @@ impl ServiceStatus {
             state: self.state(),
             since: self.since(),
             answers: AnswersPart::of(&self.answers),
-            error: self.error().zip(self.result_since()).map(with_since),
+            error: self
+                .error()
+                .zip(self.result_since())
+                .map(|(problem, since)| with_since(problem, since)),
             gate: self.history.last.as_ref().map(|last| &last.gate),
             waits: self.waits(),
             unasked: &self.history.unasked,

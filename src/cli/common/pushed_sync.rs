@@ -100,7 +100,7 @@ impl PushPasses for PushedSync {
             }
             Remedy::Accept { service } => accept::remote(&self.file, service, stop, actor),
             Remedy::Approve { service, id } => {
-                approve::remote(&self.file, (service, id.as_deref()), stop, actor)
+                approve::remote(&self.file, service, id.as_deref(), stop, actor)
             }
             Remedy::Unlock { service, holder } => {
                 unlock::remote(&usable, service, holder.as_deref(), actor)

@@ -44,14 +44,15 @@ pub enum SyncOutput {
 pub fn choose_output(
     report: &Report,
     names: &[String],
-    (state, ledger): (Option<&Path>, &[OpenProblem]),
+    state: Option<&Path>,
+    ledger: &[OpenProblem],
     audience: Audience,
     now: DateTime<Utc>,
 ) -> SyncOutput {
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
     let before = state.as_ref().map(reported::load).unwrap_or_default();
-    let (output, after) = compare(report, names, (&before, ledger), audience, now);
+    let (output, after) = compare(report, names, &before, ledger, audience, now);
     if let Some(state) = state.filter(|_| after != before)
         && let Err(problem) = reported::save(&state, after)
     {
@@ -63,7 +64,8 @@ pub fn choose_output(
 fn compare(
     report: &Report,
     names: &[String],
-    (before, ledger): (&ReportedProblems, &[OpenProblem]),
+    before: &ReportedProblems,
+    ledger: &[OpenProblem],
     audience: Audience,
     now: DateTime<Utc>,
 ) -> (SyncOutput, ReportedProblems) {

@@ -41,13 +41,13 @@ pub fn text(status: &Overview, screen: Screen, detail: Detail) -> String {
         .iter()
         .copied()
         .partition(|service| tone(status, service) == Tone::Good && !is_news(service));
-    let mut text = page(status, (screen, detail), &all, &all, None);
+    let mut text = page(status, screen, detail, &all, &all, None);
     let without_rows = format!("{} of {} services are ok and left out", well.len(), all.len());
     for (rows, omission) in
         [(&all, "Images of services that are ok are left out"), (&others, without_rows.as_str())]
     {
         if text.lines().count() >= screen.height && !well.is_empty() {
-            text = page(status, (screen, detail), rows, &others, Some(omission));
+            text = page(status, screen, detail, rows, &others, Some(omission));
         }
     }
     if text.lines().count() < screen.height {
@@ -55,13 +55,14 @@ pub fn text(status: &Overview, screen: Screen, detail: Detail) -> String {
     }
     let omission = format!("Images are left out, and {} services that are ok", well.len());
     let omission = if well.is_empty() { "Images are left out" } else { &omission };
-    let shortest = page(status, (screen, detail), &others, &[], Some(omission));
+    let shortest = page(status, screen, detail, &others, &[], Some(omission));
     if shortest.lines().count() < screen.height { shortest } else { text }
 }
 
 fn page(
     status: &Overview,
-    (screen, detail): (Screen, Detail),
+    screen: Screen,
+    detail: Detail,
     rows: &[&ServiceStatus],
     with_images: &[&ServiceStatus],
     omission: Option<&str>,

@@ -208,7 +208,7 @@ fn check_mounts(loaded: &Loaded, outlines: &Outlines, found: &mut Findings) {
         let PlaceKind::ComposeFile(file) = &place.subject else { continue };
         let stack =
             config.services[place.service].stacks.iter().position(|files| files.contains(file));
-        let Some(project) = stack.and_then(|stack| project_dir(config, (place.service, stack)))
+        let Some(project) = stack.and_then(|stack| project_dir(config, place.service, stack))
         else {
             continue;
         };
@@ -242,10 +242,11 @@ fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut 
         }
         for (stack, project) in of_service.iter().enumerate() {
             let here = (index, stack);
-            let first = *users.entry(project).or_insert(here);
+            let (first_service, first_stack) = *users.entry(project).or_insert(here);
             let Some(place) = places.get(&here) else { continue };
-            if project_dir(config, first) != project_dir(config, here) {
-                let name = &config.services[first.0].name;
+            if project_dir(config, first_service, first_stack) != project_dir(config, index, stack)
+            {
+                let name = &config.services[first_service].name;
                 let message = format!("shares the compose project {project:?} with \"{name}\"");
                 let hint = "stacks of one project must have no compose service in common; set \
                             compose_project_name to keep them apart";
@@ -256,7 +257,7 @@ fn check_shared_projects(loaded: &Loaded, projects: &[Vec<String>], found: &mut 
 }
 
 /// The directory of a stack's first file, which is compose's project directory.
-fn project_dir(config: &Config, (service, stack): (usize, usize)) -> Option<&Path> {
+fn project_dir(config: &Config, service: usize, stack: usize) -> Option<&Path> {
     config.services[service].stacks[stack].first().and_then(|file| file.parent())
 }
 

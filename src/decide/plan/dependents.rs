@@ -59,11 +59,11 @@ impl Propagation<'_> {
         if let Some((shared, parent)) = self.cause(action, all, running) {
             let parent = parent_name(action, Some(parent));
             let detail = format!("{} {parent}, which is recreated", shared.phrase());
-            return Some(self.recreate(action, (Gist::Other, detail)));
+            return Some(self.recreate(action, Gist::Other, detail));
         }
         let cause = self.outlived(action, &containers, all).map(|detail| (Gist::Other, detail));
         let repaired = match cause.or_else(|| cut_off(action, &containers)) {
-            Some(detail) => self.recreate(action, detail),
+            Some((gist, detail)) => self.recreate(action, gist, detail),
             None => self.restart(action, &containers, all)?,
         };
         let declared = self.desired.service(&action.key());
@@ -140,7 +140,7 @@ impl Propagation<'_> {
         })
     }
 
-    fn recreate(&self, action: &Action, (gist, detail): (Gist, String)) -> Action {
+    fn recreate(&self, action: &Action, gist: Gist, detail: String) -> Action {
         let image = action.image.declared.as_ref().and_then(|name| self.observed.images.get(name));
         // `together` starts the stopped containers if the parent is not replaced after all.
         let stopped = |id: &&String| {

@@ -77,7 +77,8 @@ impl Compose<'_> {
     pub(crate) fn launch(
         &self,
         launch: Launch,
-        (scope, model): (Scope, String),
+        scope: Scope,
+        model: String,
         deadline: Duration,
         record: &Path,
     ) -> Result<Done, Problem> {

@@ -253,7 +253,8 @@ impl Engine {
     pub(crate) fn set_restart_policy(
         &self,
         id: &ContainerId,
-        (name, tries): (&str, u64),
+        name: &str,
+        tries: u64,
     ) -> Result<(), EngineError> {
         let path = format!("/containers/{}/update", escape(id.as_str()));
         refuse_own(id, &path)?;

@@ -207,7 +207,7 @@ pub(crate) fn signal_times(
     since: DateTime<Utc>,
     until: DateTime<Utc>,
 ) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
-    last_times(engine, &["kill", "pause"], (since, until))
+    last_times(engine, &["kill", "pause"], since, until)
 }
 
 /// The same for the end of a freeze.
@@ -216,13 +216,14 @@ pub(crate) fn thaw_times(
     since: DateTime<Utc>,
     until: DateTime<Utc>,
 ) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
-    last_times(engine, &["unpause"], (since, until))
+    last_times(engine, &["unpause"], since, until)
 }
 
 fn last_times(
     engine: &Engine,
     actions: &[&str],
-    (since, until): (DateTime<Utc>, DateTime<Utc>),
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
 ) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
     let filters = serde_json::json!({"type": ["container"], "event": actions});
     let body = fetch(engine, &filtered_path(&filters, since, until))?;
@@ -246,7 +247,8 @@ pub(crate) struct Trail {
 pub(crate) fn trail(
     engine: &Engine,
     own: &ContainerId,
-    (since, until): (DateTime<Utc>, DateTime<Utc>),
+    since: DateTime<Utc>,
+    until: DateTime<Utc>,
 ) -> Result<Option<Trail>, EngineError> {
     let filters = serde_json::json!({"type": ["container", "network"]});
     let body = fetch(engine, &filtered_path(&filters, since, until))?;
@@ -347,7 +349,7 @@ mod tests {
             let body = events.concat();
             let (_dir, _, engine) = engine("1.41", move |_, out| answer(out, 200, &[], &body));
             let (own, time) = (super::ContainerId("own".to_owned()), DateTime::UNIX_EPOCH);
-            super::trail(&engine.unwrap(), &own, (time, time)).unwrap()
+            super::trail(&engine.unwrap(), &own, time, time).unwrap()
         };
         let first = event(1, "create", "own", "");
         let before = trail(&[&first]);

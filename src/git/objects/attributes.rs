@@ -91,7 +91,8 @@ pub(in crate::git) fn write_rules(
 /// Returns true if git has both commits, and they differ in an attribute file that can apply to `paths`.
 pub(in crate::git) fn differ(
     git: &Git<'_>,
-    (one, other): (&str, &str),
+    one: &str,
+    other: &str,
     paths: &[&OsStr],
 ) -> Result<bool, Problem> {
     for some in rules_above(FILE, paths).chunks(PATHS_MAX) {

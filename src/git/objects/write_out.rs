@@ -26,7 +26,8 @@ const IN_MEMORY_BYTES_MAX: u64 = 4 << 20;
 /// Fails if git cannot read or convert a file, or the folder cannot be written.
 pub fn write_out(
     git: &Git<'_>,
-    (tree, listing): (&str, &Listing),
+    tree: &str,
+    listing: &Listing,
     paths: &BTreeSet<String>,
     root: &Path,
 ) -> Result<(), Problem> {

@@ -55,16 +55,17 @@ impl CloneLock {
     pub fn take(
         dir: &Path,
         patience: Duration,
-        waits: (&dyn Clock, &Cancel),
+        clock: &dyn Clock,
+        cancel: &Cancel,
     ) -> Result<CloneLock, Problem> {
         let exists = dir.exists();
         let identity = if exists { owner_of(dir)?.0 } else { None };
         check_tree_path(dir, identity)?;
         let files = Files::of(identity);
         let staging = staging_dir(dir, exists, files).map_err(|cause| cannot_make(dir, &cause))?;
-        match Lock::take(&staging.path().with_file_name("lock"), files, patience, waits) {
+        match Lock::take(&staging.path().with_file_name("lock"), files, patience, (clock, cancel)) {
             Ok(lock) => Ok(CloneLock { lock, files, _staging: staging }),
-            Err(LockError::Busy(_)) if waits.1.is_set() => Err(Problem::interrupted()),
+            Err(LockError::Busy(_)) if cancel.is_set() => Err(Problem::interrupted()),
             Err(LockError::Busy(holder)) => Err(Problem::setup(
                 Cause::GitLock,
                 format!("{holder} is still cloning into {}", dir.display()),

@@ -17,7 +17,8 @@ impl Comparison {
     /// Returns `None` if the branch is not at the fetched commit, or a path is more than out of date.
     pub fn new(
         git: &Git<'_>,
-        (remote, branch): (&str, &str),
+        remote: &str,
+        branch: &str,
         position: &TreePosition,
         differences: &[Move],
     ) -> Option<Comparison> {
@@ -30,7 +31,7 @@ impl Comparison {
     }
 
     /// Returns true if no git has changed the index, the branches, the settings or the objects since.
-    pub fn is_undisturbed(&self, git: &Git<'_>, (remote, branch): (&str, &str)) -> bool {
+    pub fn is_undisturbed(&self, git: &Git<'_>, remote: &str, branch: &str) -> bool {
         fingerprint::take(git, remote, branch, &self.position.head, &[]) == self.own_files
     }
 }

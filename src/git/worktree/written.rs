@@ -64,7 +64,8 @@ pub(crate) fn is_possible(git: &Git<'_>, change: &Move) -> bool {
 pub(crate) fn find(
     git: &Git<'_>,
     target: &Commit,
-    (suspects, differences): (&[&Move], &[Move]),
+    suspects: &[&Move],
+    differences: &[Move],
     released: &Released,
 ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
     let checked_out = index::checked_out(git, suspects.iter().map(|it| it.name.as_os_str()))?;
@@ -211,7 +212,7 @@ impl History<'_> {
         let files = Vec::from_iter(files.iter().filter(|change| !change.has_grown));
         let names = Vec::from_iter(files.iter().map(|change| change.name.as_os_str()));
         let mut converted = BTreeSet::new();
-        if !attributes::differ(self.git, (commit, &self.target.id), &names)? {
+        if !attributes::differ(self.git, commit, &self.target.id, &names)? {
             return Ok(converted);
         }
         let attributes = Attributes::of(self.git, commit, names)?;

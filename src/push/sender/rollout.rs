@@ -84,7 +84,7 @@ impl Rollout<'_> {
         match self.errand {
             Errand::Deploy(_) => {
                 let mut results =
-                    in_batches(names, (self.batch, self.choice), |batch| self.deploy_batch(batch));
+                    in_batches(names, self.batch, self.choice, |batch| self.deploy_batch(batch));
                 if self.includes_self {
                     self.update_in_turn(&mut results);
                 }
@@ -160,7 +160,8 @@ impl HostResult {
 
 fn in_batches(
     mut waiting: &[String],
-    (batch, choice): (usize, HostChoice<'_>),
+    batch: usize,
+    choice: HostChoice<'_>,
     mut deliver: impl FnMut(&[String]) -> Vec<HostResult>,
 ) -> Vec<HostResult> {
     let mut results = Vec::new();
@@ -242,7 +243,7 @@ mod tests {
         for first in ["changed", "deferred", "paused held", "observed changed deferred"] {
             let names = Vec::from_iter(first.split(' ').chain(["changed"; 4]).map(String::from));
             let mut reached = Vec::new();
-            in_batches(&names, (3, HostChoice::Named), |batch| {
+            in_batches(&names, 3, HostChoice::Named, |batch| {
                 reached.resize(reached.len() + batch.len(), reached.len() + batch.len());
                 batch.iter().map(|name| answer(name)).collect()
             });
@@ -263,7 +264,7 @@ mod tests {
         ] {
             let names: Vec<String> = hosts.split(' ').map(String::from).collect();
             let mut sizes = Vec::new();
-            let results = in_batches(&names, (2, HostChoice::Named), |batch| {
+            let results = in_batches(&names, 2, HostChoice::Named, |batch| {
                 sizes.push(batch.len());
                 batch.iter().map(|name| answer(name)).collect()
             });

@@ -45,8 +45,10 @@ impl Apply<'_> {
     /// stopped), or the engine refuses.
     pub fn release(
         &self,
-        (stack, desired): (&Stack, &DesiredStack),
-        (todo, way): (&[Action], Way),
+        stack: &Stack,
+        desired: &DesiredStack,
+        todo: &[Action],
+        way: Way,
         record: &Record,
     ) -> Result<Vec<ChangedNetwork>, Problem> {
         let preflight =
@@ -55,7 +57,7 @@ impl Apply<'_> {
         // deployed. `record` does not count those, so `examine` may find more.
         let still_changed = find(desired, &self.observation.record);
         let mut changed = Vec::new();
-        for mut network in examine(&preflight, (stack, desired), record)? {
+        for mut network in examine(&preflight, stack, desired, record)? {
             // `members` are the compose services in the network that get new containers. `danger`
             // is the refusal that `renew accept` lifts, and its `topology` is the key of the
             // network.
@@ -85,7 +87,7 @@ impl Apply<'_> {
             Renewal::Removal(network) => Some(network),
             Renewal::Free | Renewal::Impossible(..) => None,
         });
-        let leaving = leaving(&preflight, (stack, desired));
+        let leaving = leaving(&preflight, stack, desired);
         self.remove_networks(stack, &Vec::from_iter(removed), &leaving)?;
         Ok(changed)
     }

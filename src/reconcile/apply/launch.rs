@@ -247,8 +247,7 @@ impl Launcher<'_> {
             ..Scope::default()
         };
         let running_file = self.state.running(self.service.name.as_str());
-        let done =
-            self.clients.compose()?.launch(launch, (scope, model), deadline, &running_file)?;
+        let done = self.clients.compose()?.launch(launch, scope, model, deadline, &running_file)?;
         Ok((!done.ok()).then(|| error_summary(&secrets::hide(&done.complaint()))))
     }
 

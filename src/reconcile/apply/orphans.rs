@@ -22,7 +22,8 @@ use crate::state::containers::stopped_orphans::Stage;
 
 /// Stops a container of a `project` for good, and keeps it.
 pub(super) fn stop(
-    (engine, state): (&Engine, &StateDir),
+    engine: &Engine,
+    state: &StateDir,
     project: &str,
     id: &ContainerId,
     grace: Duration,
@@ -35,7 +36,7 @@ pub(super) fn stop(
     let Some(seen) = engine.inspect(id)? else { return Ok(()) };
     let updated = match seen.restart_policy {
         RestartPolicy::No => Ok(()),
-        _ => engine.set_restart_policy(id, ("no", 0)),
+        _ => engine.set_restart_policy(id, "no", 0),
     };
     let stage = match updated {
         Ok(()) => Stage::Stopped,
@@ -83,7 +84,7 @@ pub fn restore_policy(
 ) -> Result<(), EngineError> {
     let (name, tries) = restart_policy(definition);
     let has_none = engine.inspect(id)?.is_some_and(|it| it.restart_policy == RestartPolicy::No);
-    if has_none && name != "no" { engine.set_restart_policy(id, (&name, tries)) } else { Ok(()) }
+    if has_none && name != "no" { engine.set_restart_policy(id, &name, tries) } else { Ok(()) }
 }
 
 /// Returns true if the `containers` are what compose would create now, and can simply be started. A

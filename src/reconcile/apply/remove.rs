@@ -97,7 +97,7 @@ pub(super) fn remove(apply: &Apply<'_>, action: &Action) -> Result<(), Problem> 
         apply.clients.show(Doing::new(Phase::Removing, name));
         let (engine, id) = (apply.clients.engine()?, &ContainerId(id.clone()));
         match action.only_stops() {
-            true => orphans::stop((engine, apply.state), &action.project, id, grace)?,
+            true => orphans::stop(engine, apply.state, &action.project, id, grace)?,
             false => stop_and_remove(engine, id, grace)?,
         }
     }

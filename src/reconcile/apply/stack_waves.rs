@@ -109,9 +109,11 @@ fn claim(work: &StackWork<'_>, action: &Action) -> bool {
 /// Waits while another run has compose working on the project. Each `up` takes the lock itself.
 fn await_project(work: &StackWork<'_>, wait: &mut LockWait) -> Resumable<()> {
     let Apply { clients, service, state, .. } = work.apply;
-    let waits = (clients.clock, &clients.cancel);
-    match state.lock_project(work.stack.project(), Duration::ZERO, waits) {
-        Err(busy) if busy.cause == Cause::ProjectBusy => wait.retry(service.timeouts.up, waits),
+    let (clock, cancel) = (clients.clock, &clients.cancel);
+    match state.lock_project(work.stack.project(), Duration::ZERO, (clock, cancel)) {
+        Err(busy) if busy.cause == Cause::ProjectBusy => {
+            wait.retry(service.timeouts.up, clock, cancel)
+        }
         Ok(_) | Err(_) => Ok(()),
     }
 }

@@ -77,8 +77,10 @@ impl Build {
     pub fn start(
         cx: &Context<'_>,
         service: &Service,
-        (source, resolver): (&Source<'_>, &Resolver<'_>),
-        (private, bases): (&str, &OwnBases),
+        source: &Source<'_>,
+        resolver: &Resolver<'_>,
+        private: &str,
+        bases: &OwnBases,
         builder: Lock,
     ) -> Result<Build, Problem> {
         let (name, temp, clock) = (&source.key.service, cx.state.temp(), cx.clients.clock);

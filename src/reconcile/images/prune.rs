@@ -67,7 +67,8 @@ impl ImagesBeforePull {
 pub fn supersede(
     cx: &Context<'_>,
     service: &Service,
-    (before, n_archived): (&Record, usize),
+    before: &Record,
+    n_archived: usize,
     record: &mut Record,
     observation: &Observation,
 ) {

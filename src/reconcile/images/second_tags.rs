@@ -114,7 +114,7 @@ impl<'c> SecondTags<'c> {
         // loaded here.
         if let Some(Ok(reference)) = reference
             && reference.is_moving()
-            && reference.named().is_some_and(|tag| looks_made_here(self.clients, (tag, &image)))
+            && reference.named().is_some_and(|tag| looks_made_here(self.clients, tag, &image))
         {
             record.images.made_here.insert(id.to_owned());
         }

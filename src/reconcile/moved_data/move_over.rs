@@ -39,7 +39,8 @@ const COMPARED_BYTES_MAX: u64 = 8 << 20;
 /// Fails if git cannot list a commit.
 pub fn note(
     cx: &Context<'_>,
-    (stacks, desired): (&Stacks, &Desired),
+    stacks: &Stacks,
+    desired: &Desired,
     key: &ServiceKey,
     record: &mut Record,
 ) -> Result<(), Problem> {

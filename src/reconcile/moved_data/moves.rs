@@ -29,7 +29,8 @@ use crate::sys::disk::host_path::is_gone;
 /// Fails if the engine does not answer.
 pub fn note(
     engine: &Engine,
-    (desired, top): (&Desired, &Path),
+    desired: &Desired,
+    top: &Path,
     changes: &[&Action],
     record: &mut Record,
 ) -> Result<(), Problem> {

@@ -147,7 +147,7 @@ fn compare(
     let found = if is_hashable && has_declared_hash(cx, stack, container, joins)? {
         Definition::Declared
     } else if !is_hashable || stack.may_hash_otherwise(container) {
-        by_likeness(cx, (stack, service), release, container)?
+        by_likeness(cx, stack, service, release, container)?
     } else {
         Definition::Foreign
     };
@@ -178,7 +178,8 @@ fn has_declared_hash(
 /// counts as the release, so that the change is still made.
 fn by_likeness(
     cx: &Context<'_>,
-    (stack, service): (&Stack, &Value),
+    stack: &Stack,
+    service: &Value,
     release: Option<&ServiceRecord>,
     container: &Container,
 ) -> Result<Definition, Problem> {

@@ -107,7 +107,7 @@ impl ImageScan<'_> {
                     age_max = age_max.min((now - at).to_std().unwrap_or_default());
                     clients.fallback.not_before.borrow_mut().insert(named.clone(), at);
                 }
-                compare_with_registry(clients, (named, image), age_max, record, &mut fact);
+                compare_with_registry(clients, named, image, age_max, record, &mut fact);
             }
             // An earlier pull did not deliver this digest, as happens behind a lagging cache. The
             // tag counts as unmoved until the back-off ends.
@@ -241,7 +241,8 @@ fn has_other_layers(clients: &Clients<'_>, container: &Container, image: &Image)
 /// there. An image that was built or loaded here follows no registry, and has no digests.
 fn compare_with_registry(
     clients: &Clients<'_>,
-    (tag, image): (&Named, Option<&Image>),
+    tag: &Named,
+    image: Option<&Image>,
     age_max: Duration,
     record: &Record,
     fact: &mut ImageFact,
@@ -250,7 +251,7 @@ fn compare_with_registry(
     if clients.take_just_pulled(tag) {
         return;
     }
-    if image.is_some_and(|image| origin::is_only_here(clients, (tag, image), &record.images)) {
+    if image.is_some_and(|image| origin::is_only_here(clients, tag, image, &record.images)) {
         fact.digests.clear();
         return;
     }
@@ -264,7 +265,7 @@ fn compare_with_registry(
     let is_same = meant.as_ref().is_some_and(|meant| fact.digests.contains(meant));
     // A local image that differs means a moved tag only if it came from the registry too.
     let origin = match image.filter(|_| !is_same) {
-        Some(image) => origin::of(clients, (tag, image), &answer, age_max, &record.images),
+        Some(image) => origin::of(clients, tag, image, &answer, age_max, &record.images),
         None => Origin::Registry,
     };
     match (origin, answer) {

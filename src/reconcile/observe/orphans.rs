@@ -61,7 +61,8 @@ impl StoppedOrphans {
     /// again.
     pub(super) fn unfinished(
         &self,
-        (containers, facts): (&[Container], &[ContainerFact]),
+        containers: &[Container],
+        facts: &[ContainerFact],
         record: &Record,
         declared: &Keys,
     ) -> Keys {

@@ -28,7 +28,8 @@ pub(crate) fn approve(
     clients: &Clients<'_>,
     request: &PassRequest<'_>,
     service: &Service,
-    (id, by): (Option<&str>, &str),
+    id: Option<&str>,
+    by: &str,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let _run = secrets::SecretScope::open();
     let approved = with_preview_context(clients, request, |cx, fetch_error| {

@@ -115,13 +115,13 @@ impl ByHand {
         if !service.decrypt_command.is_empty() || may_differ {
             copy_local_edits(&resolver, &state, service)?;
             let is_mixed =
-                complete_older_files(&resolver, &choice.target.id, (record, &held_back), &shared)?;
+                complete_older_files(&resolver, &choice.target.id, record, &held_back, &shared)?;
             let tree = match (is_mixed, may_differ) {
                 (true, _) => Tree::Mixed,
                 (false, true) => Tree::MayBeAhead,
                 (false, false) => Tree::Released,
             };
-            by_hand.resolve(service, &env, &resolver, clients, (&held_back, tree))?;
+            by_hand.resolve(service, &env, &resolver, clients, &held_back, tree)?;
         }
         Ok(by_hand)
     }
@@ -173,7 +173,8 @@ impl ByHand {
         env: &Env,
         resolver: &Resolver<'_>,
         clients: &Clients<'_>,
-        (held_back, tree): (&HeldBack<'_>, Tree),
+        held_back: &HeldBack<'_>,
+        tree: Tree,
     ) -> Result<(), Problem> {
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());

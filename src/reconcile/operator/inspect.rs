@@ -162,7 +162,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     // The stack may come from the cache, which does not show that the key is still there. So each
     // encrypted file is decrypted once more.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
-        decrypt(service, (file, Use::Mount), &cx.resolver, cx.clients)?;
+        decrypt(service, file, Use::Mount, &cx.resolver, cx.clients)?;
     }
     let facts = stacks.list.iter().map(|stack| StackFacts {
         project: stack.project().to_owned(),

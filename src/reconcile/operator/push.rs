@@ -240,8 +240,9 @@ impl<'a> PushIntake<'a> {
             accepted: previous_push.map_or(accepted, |push| push.accepted),
         };
         // Choose the target as a pass would after this push, which applies the remaining checks.
-        let wanted = (pack.commit.clone(), Some(&push));
-        let choice = target::choose_commit(config, &self.state, git, position, wanted, None)?;
+        let wanted = pack.commit.clone();
+        let choice =
+            target::choose_commit(config, &self.state, git, position, wanted, Some(&push), None)?;
         if let Some(problem) = choice.refused {
             return Err(problem);
         }

@@ -71,7 +71,7 @@ pub(crate) fn rollback_with_data(
         return Err(Problem::setup(Cause::NoSnapshot, message, resolution));
     };
     check_writers(clients, config, name, &record, &parts)?;
-    store_order((&state, &lock), record, RollbackOrder { copies, ..order_for(&release, now) })?;
+    store_order(&state, &lock, record, RollbackOrder { copies, ..order_for(&release, now) })?;
     Ok((release, parts))
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn restore(
     if order.release == record.release {
         order.hold.clone_from(&record.hold);
     }
-    store_order((&state, &lock), record, order.clone())?;
+    store_order(&state, &lock, record, order.clone())?;
     Ok((order, parts))
 }
 

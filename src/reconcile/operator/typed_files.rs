@@ -125,7 +125,8 @@ pub fn shared_files(
 pub fn complete_older_files(
     resolver: &Resolver<'_>,
     head: &str,
-    (record, held_back): (&Record, &HeldBack<'_>),
+    record: &Record,
+    held_back: &HeldBack<'_>,
     shared: &SharedFiles,
 ) -> Result<bool, Problem> {
     let git = resolver.git();

@@ -242,7 +242,7 @@ impl Pass {
             && let Err(busy) = StateDir::at(&request.config.state_dir).lock(service.name.as_str())
             && busy.trouble == Trouble::Busy
         {
-            self.other_run.retry(service.longest_wait(), (clients.clock, &clients.cancel))?;
+            self.other_run.retry(service.longest_wait(), clients.clock, &clients.cancel)?;
         }
         Ok(())
     }

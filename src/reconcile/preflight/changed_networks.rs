@@ -53,13 +53,14 @@ pub fn find<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s St
 /// Fails if the engine does not answer.
 pub fn examine(
     preflight: &Preflight<'_>,
-    (stack, desired): (&Stack, &DesiredStack),
+    stack: &Stack,
+    desired: &DesiredStack,
     record: &Record,
 ) -> Result<Vec<ChangedNetwork>, Problem> {
     let candidates =
         Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
     let Some(first) = candidates.first() else { return Ok(Vec::new()) };
-    let leaving = leaving(preflight, (stack, desired));
+    let leaving = leaving(preflight, stack, desired);
     let mut all = Vec::new();
     for (danger, engine_name) in find(desired, record) {
         let mut members = Vec::from_iter(candidates.iter().map(|it| it.name().to_owned()));
@@ -121,7 +122,8 @@ pub fn stranded(
 /// release, or stop for good.
 pub fn leaving<'a>(
     preflight: &Preflight<'a>,
-    (stack, desired): (&Stack, &DesiredStack),
+    stack: &Stack,
+    desired: &DesiredStack,
 ) -> Leaving<'a> {
     let mut leaving = Leaving::new();
     for action in preflight.actions.iter().filter(|action| action.project == desired.project) {

@@ -80,7 +80,8 @@ pub fn after(
 pub(super) fn total(
     clients: &Clients<'_>,
     containers: &[Container],
-    (key, outage): (&ServiceKey, &Outage),
+    key: &ServiceKey,
+    outage: &Outage,
     has_failed: bool,
 ) -> Option<u64> {
     let started =

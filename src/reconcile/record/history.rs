@@ -344,7 +344,7 @@ fn entry(
     let actions = report
         .tried
         .iter()
-        .map(|action| past_action(cx, report, action, (&record, &containers), began));
+        .map(|action| past_action(cx, report, action, &record, &containers, began));
     // Changes that somebody had made by hand are listed among the causes too.
     let by_hand = report.tried.iter().filter(|action| action.gist == Gist::StartedByHand);
     let by_hand = by_hand.map(|action| format!("{} was {}", action.compose_service, action.detail));
@@ -420,7 +420,8 @@ fn past_action(
     cx: &Context<'_>,
     report: &ServiceReport,
     action: &Action,
-    (record, containers): (&Record, &[Container]),
+    record: &Record,
+    containers: &[Container],
     began: DateTime<Utc>,
 ) -> PastAction {
     // `order` says whether the new container started before the old one stopped, where that was
@@ -463,9 +464,9 @@ fn past_action(
         down_ms: match order {
             // The old container served until the new one took over.
             Some(Order::StartFirst) => report.error.is_none().then_some(0),
-            Some(Order::StopFirst(_)) | None => {
-                outage.and_then(|it| downtime::total(cx.clients, containers, it, has_failed))
-            }
+            Some(Order::StopFirst(_)) | None => outage.and_then(|(key, outage)| {
+                downtime::total(cx.clients, containers, key, outage, has_failed)
+            }),
         },
         stopped_first: order.and_then(Order::obstacle).map(str::to_owned),
     }

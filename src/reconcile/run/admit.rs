@@ -68,7 +68,8 @@ impl Admission {
         &mut self,
         scope: RunScope<'_>,
         plan: &mut Plan,
-        (record, applied): (&Record, &mut Applied),
+        record: &Record,
+        applied: &mut Applied,
         notes: &mut Vec<String>,
         predict_run: PredictRun,
     ) -> Resumable<Course> {
@@ -146,7 +147,7 @@ impl Admission {
                     WayBack::Clear(Some(clearing)) => return Ok(Course::Restore(clearing)),
                     WayBack::Clear(None) => {}
                 },
-                Check::OwnStack => own_stack::admit(scope, plan, (record, tried), &mut self.lock)?,
+                Check::OwnStack => own_stack::admit(scope, plan, record, tried, &mut self.lock)?,
                 Check::Script => pre_script::ask(scope, plan, applied)?,
             }
             *self = Admission { n_passed: self.n_passed + 1, ..Admission::default() };

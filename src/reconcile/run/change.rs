@@ -201,7 +201,7 @@ impl Applying {
             // successors.
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, turns, .. } = &self.todo;
-            self.todo.orders = overlap::choose(scope, plan, (actions, turns), report)?;
+            self.todo.orders = overlap::choose(scope, plan, actions, turns, report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
             // Note which containers are healthy, since the change is judged against that. If a
@@ -375,10 +375,10 @@ fn store_attempt(
     let to_create = todo.actions.iter().filter(|action| action.makes()).map(Action::key);
     let stored = to_create
         .filter(|key| target.follows_git(key))
-        .try_for_each(|key| move_over::note(scope.cx, (stacks, desired), &key, &mut new_record))
+        .try_for_each(|key| move_over::note(scope.cx, stacks, desired, &key, &mut new_record))
         .and_then(|()| writers::note_arrivals(scope, plan, &todo.actions, record.lock))
         .and_then(|()| scope.cx.clients.engine())
-        .and_then(|engine| moves::note(engine, (desired, scope.top()), &changes, &mut new_record))
+        .and_then(|engine| moves::note(engine, desired, scope.top(), &changes, &mut new_record))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
         .and_then(|()| record.replace(new_record));
     (
@@ -401,7 +401,7 @@ fn remove_networks(
     for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
         let apply = applier(scope, plan, todo, &initial_state);
         // `release` stops the containers in the changed networks, and removes those networks.
-        for network in apply.release((stack, desired), (&todo.actions, way), record)? {
+        for network in apply.release(stack, desired, &todo.actions, way, record)? {
             if let Renewal::Impossible(_, problem) = &network.renewal {
                 notes.push(format!("{}; so it is not taken back", problem.message));
             }

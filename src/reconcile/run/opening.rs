@@ -72,7 +72,7 @@ pub fn open(
     let service = Arc::clone(&target.service);
     // If the commit accepts a change that the draft has refused, or no longer does, draft again.
     // `with` switches to the settings of the target, which include those of its compose files.
-    if consent::review(scope.with(&service), (target, observation), actions, record) {
+    if consent::review(scope.with(&service), target, observation, actions, record) {
         opening = draft(scope, record)?;
     }
     opening.applied =

@@ -100,7 +100,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Option<Plan>), Pro
     pull::foresee(scope, &mut plan, &record)?;
     // Run the same checks as a sync.
     let course =
-        Admission::default().advance(scope, &mut plan, (&record, &mut applied), notes, predict_run);
+        Admission::default().advance(scope, &mut plan, &record, &mut applied, notes, predict_run);
     // If the run would go on, name the data that it would first restore from a snapshot.
     match course.map_err(problem_of)? {
         Course::NoWayBack | Course::PullAgain(_) => {}
@@ -169,7 +169,7 @@ fn add_course(
 ) -> Result<(), Problem> {
     let first = report.notes.len();
     report.notes.extend(forecast::foresee(scope, plan));
-    overlap::choose(scope, plan, (&plan.actions, &plan.turns), report)?;
+    overlap::choose(scope, plan, &plan.actions, &plan.turns, report)?;
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     report.notes.extend(sites::foresee(scope, plan, record)?);

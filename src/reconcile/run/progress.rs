@@ -198,7 +198,8 @@ impl Stage {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        (applied, report): (&mut Applied, &mut ServiceReport),
+        applied: &mut Applied,
+        report: &mut ServiceReport,
     ) -> Result<Stage, Problem> {
         // In a rollback, point out the data that only the abandoned version has mounted.
         if matches!(course, Course::Ahead | Course::Restore(_)) {
@@ -211,7 +212,7 @@ impl Stage {
                 return Ok(Stage::Snapshot(Box::default()));
             }
             Course::PullAgain(pulling) => return Ok(Stage::Pull(VecDeque::new(), pulling)),
-            Course::Restore(it) => restore::with_data(*it, scope, plan, record, (applied, report))?,
+            Course::Restore(it) => restore::with_data(*it, scope, plan, record, applied, report)?,
             // The old release or its data cannot be brought back now.
             Course::NoWayBack => restore::call_off(record),
         }
@@ -289,7 +290,8 @@ impl Stage {
         scope: RunScope<'_>,
         plan: &Plan,
         record: &mut LockedRecord<'_>,
-        (applied, report): (&Applied, &mut ServiceReport),
+        applied: &Applied,
+        report: &mut ServiceReport,
     ) -> Result<Stage, Problem> {
         overtaking::leave_open(plan, record, applied, overtaker)?;
         summary::finish(scope, plan, record, applied, &mut Ok(Outcome::Unverified), report)?;

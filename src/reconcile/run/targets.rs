@@ -261,7 +261,7 @@ impl Target {
             self.network_facts =
                 networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
             self.lacking_files =
-                LackingFiles::find(scope.top(), (&self.stacks, &self.desired), &seen);
+                LackingFiles::find(scope.top(), &self.stacks, &self.desired, &seen);
             // Outgoing containers are old ones that run beside their successors. If they still
             // serve, a rollback can go back to them.
             let old = seen.outgoing.iter().map(|container| container.key());

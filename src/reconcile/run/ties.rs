@@ -83,7 +83,7 @@ pub fn describe(
         for other in versions.iter().filter(|other| other.key != one.key) {
             let containers = other.containers.iter().copied();
             for (edge, holds) in [
-                (Edge::Names, addresses(&one.new, (&other.key, &other.new), containers)),
+                (Edge::Names, addresses(&one.new, &other.key, &other.new, containers)),
                 (Edge::Shares, one.shares_with(other)),
                 (Edge::Bound, one.is_bound_to(other)),
             ] {
@@ -134,14 +134,15 @@ pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &Servic
     };
     key != other
         && (depends && key.project == other.project
-            || addresses(own, (other, theirs), observation.containers_of(other)))
+            || addresses(own, other, theirs, observation.containers_of(other)))
 }
 
 /// Returns true if the definition of `version` uses another compose service as a host, as in
 /// `DB_HOST=db`. `key`, `other` and `containers` describe that other one, and supply its names.
 fn addresses<'c>(
     version: &ServiceRecord,
-    (key, other): (&ServiceKey, &'c ServiceRecord),
+    key: &ServiceKey,
+    other: &'c ServiceRecord,
     containers: impl Iterator<Item = &'c Container>,
 ) -> bool {
     let hosts = HostNames::declared(&key.service, [&other.definition["service"]], containers);

@@ -199,7 +199,7 @@ pub fn ask_by<'a>(
 ) -> Asked<'a> {
     let mut best = Asked { reply: Reply::NoProxy, way: None, status: None };
     for way in ways {
-        let reply = ask_site(&named.site, (way.origin, way.address), timeout);
+        let reply = ask_site(&named.site, way.origin, way.address, timeout);
         // If https has a route that fails, a redirect from port 80 leads only there.
         let fails_on_https = best.reply.is_failure() && best.port() == Some(HTTPS_PORT);
         let is_detour = fails_on_https && matches!(reply, Reply::Redirect(..));

@@ -65,7 +65,8 @@ pub fn new_containers<'o>(
 pub fn has_served(
     clients: &Clients<'_>,
     stacks: &Stacks,
-    (record, observation): (&Record, &Observation),
+    record: &Record,
+    observation: &Observation,
     taken: DateTime<Utc>,
 ) -> Result<bool, Problem> {
     let now = clients.clock.now();

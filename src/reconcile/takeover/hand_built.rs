@@ -70,10 +70,10 @@ pub fn note(
         }
         // Otherwise a build that is new to the record gets the recipe of the commit that it counts
         // as built from.
-        if !is_news(cx, source, record, (reference, &image))? {
+        if !is_news(cx, source, record, reference, &image)? {
             continue;
         }
-        let commit = origin(cx, record, (reference, &image))?;
+        let commit = origin(cx, record, reference, &image)?;
         let recipe = match recipe_at(cx, service, stacks, source, &commit) {
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             found => found.inspect_err(|problem| log::debug!("{problem}")).ok().flatten(),
@@ -91,7 +91,8 @@ fn is_news(
     cx: &Context<'_>,
     source: &Source<'_>,
     record: &Record,
-    (reference, image): (&str, &Image),
+    reference: &str,
+    image: &Image,
 ) -> Result<bool, Problem> {
     let id = image.id.as_str();
     let released_ids = record.image_pairs().filter(|(name, _)| *name == reference);
@@ -126,7 +127,8 @@ fn is_news(
 fn origin(
     cx: &Context<'_>,
     record: &Record,
-    (reference, image): (&str, &Image),
+    reference: &str,
+    image: &Image,
 ) -> Result<Commit, Problem> {
     let position = cx.worktree.position();
     let past = record.services().map(|(_, past)| past).find(|past| past.image_id == image.id.0);

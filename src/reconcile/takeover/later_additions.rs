@@ -30,7 +30,8 @@ use crate::text::yaml::Yaml;
 pub fn staying(
     cx: &Context<'_>,
     record: &Record,
-    (stack, desired): (&Stack, &Desired),
+    stack: &Stack,
+    desired: &Desired,
     found: Vec<Unrecorded>,
 ) -> Result<Vec<Unrecorded>, Problem> {
     // A rollback by hand is under way while the record has both its order and its hold.

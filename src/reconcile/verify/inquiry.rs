@@ -39,7 +39,7 @@ impl Inquiry {
 
     /// Notes a poll. `present` is the excuse that the container would have if it started and failed
     /// at this moment.
-    pub fn note(&mut self, (monotonic, now): (Duration, DateTime<Utc>), present: Option<Excuse>) {
+    pub fn note(&mut self, monotonic: Duration, now: DateTime<Utc>, present: Option<Excuse>) {
         self.next = monotonic + INTERVAL;
         if std::mem::replace(&mut self.is_open, present.is_some()) {
             self.closed_at = Some(now);
@@ -64,7 +64,7 @@ mod tests {
         let at = |seconds| DateTime::UNIX_EPOCH + TimeDelta::seconds(seconds);
         let mut inquiry = Inquiry::default();
         for (time, present) in [(1, None), (2, Some(Excuse::Unready)), (5, None), (9, None)] {
-            inquiry.note((Duration::ZERO, at(time)), present);
+            inquiry.note(Duration::ZERO, at(time), present);
             assert!(time > 2 || inquiry.lingering(at(0)).is_none());
         }
         assert_eq!([4, 6].map(|time| inquiry.lingering(at(time))), [Some(Excuse::Doubtful), None]);

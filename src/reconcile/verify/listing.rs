@@ -43,7 +43,7 @@ impl Listing {
             return Listing::read(clients);
         }
         let now = clients.clock.now();
-        let trail = trail(clients.engine()?, failing, (changed.min(now), now))?;
+        let trail = trail(clients.engine()?, failing, changed.min(now), now)?;
         let listing = match last.take().filter(|it| trail.is_some() && it.trail == trail) {
             Some(listing) => listing,
             None => Listing { trail, ..Listing::read(clients)? },

@@ -245,7 +245,7 @@ impl Poll<'_> {
                 // neighbour beside which the old version came up is known to be ready.
                 if relation != Relation::Dependent && !setting.times.proves(*begun) {
                     let standing = if is_stranger { Standing::Stranger } else { Standing::Needed };
-                    readiness = self.readiness((container, &seen), standing, *since, earlier)?;
+                    readiness = self.readiness(container, &seen, standing, *since, earlier)?;
                 }
             }
             _ => {}
@@ -258,7 +258,8 @@ impl Poll<'_> {
     /// polls to measure, so it can be the evidence only in a watch, which passes `earlier`.
     fn readiness(
         &self,
-        (container, seen): (&Container, &Inspected),
+        container: &Container,
+        seen: &Inspected,
         standing: Standing,
         since: DateTime<Utc>,
         earlier: Option<&mut ReadinessHistory>,

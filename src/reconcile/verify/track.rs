@@ -248,10 +248,11 @@ impl Track {
         neighbours: &'n Neighbours,
         sign: Sign,
         run: Range<DateTime<Utc>>,
-        (asked, now): (Duration, DateTime<Utc>),
+        asked: Duration,
+        now: DateTime<Utc>,
     ) -> (Option<Excuse>, Option<&'n str>) {
         let present = neighbours.excuse(now..now).unzip();
-        self.inquiry.note((asked, now), present.0);
+        self.inquiry.note(asked, now, present.0);
         match sign {
             Sign::Restarted { .. } => {
                 let (excuse, by) = neighbours.excuse(run.clone()).unzip();

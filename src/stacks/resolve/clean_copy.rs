@@ -27,5 +27,5 @@ pub fn write(
         if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
     let remote = resolver.repository.map(|repository| repository.remote);
     resolver.with_repair(&mut || export.prepare_mounts(git, remote, checked.iter()))?;
-    write_out(git, (resolver.tree(), export.listing()), paths, root)
+    write_out(git, resolver.tree(), export.listing(), paths, root)
 }

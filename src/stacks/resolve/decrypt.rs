@@ -48,7 +48,8 @@ pub enum Use {
 /// The command may not run, fails, or prints no variable.
 pub fn decrypt(
     service: &Service,
-    (file, usage): (&str, Use),
+    file: &str,
+    usage: Use,
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Vec<u8>, Problem> {

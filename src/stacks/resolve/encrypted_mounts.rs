@@ -131,7 +131,7 @@ impl EncryptedMounts<'_> {
     }
 
     fn plain(&self, file: &str) -> Result<Vec<u8>, Problem> {
-        decrypt(self.service, (file, Use::Mount), self.resolver, self.clients)
+        decrypt(self.service, file, Use::Mount, self.resolver, self.clients)
     }
 
     /// The path for the plain text of a `file` in the state directory. Its name is a hash, which

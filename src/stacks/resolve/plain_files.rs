@@ -208,15 +208,15 @@ impl<'a> PlainFiles<'a> {
         if self.encrypted.contains_key(file) {
             return Ok(());
         }
-        let failure =
-            match decrypt(self.service, (file, Use::Variables), self.resolver, self.clients) {
-                Ok(plain) => {
-                    self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
-                    None
-                }
-                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-                Err(problem) => Some(problem),
-            };
+        let failure = match decrypt(self.service, file, Use::Variables, self.resolver, self.clients)
+        {
+            Ok(plain) => {
+                self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
+                None
+            }
+            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+            Err(problem) => Some(problem),
+        };
         self.encrypted.insert(file.to_owned(), failure);
         Ok(())
     }

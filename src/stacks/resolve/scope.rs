@@ -12,7 +12,8 @@ use crate::stacks::source::target::short;
 
 /// Checks that the files of a stack are usable, and returns the arguments for compose.
 pub(super) fn in_export(
-    (git, commit): (&Git<'_>, &Commit),
+    git: &Git<'_>,
+    commit: &Commit,
     export: &Export,
     spec: &StackSpec,
     env_copy: Option<&TempFile>,

@@ -5,7 +5,7 @@
 //! the values with `crate::secrets`, which does the hiding.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -60,7 +60,7 @@ pub fn hide_in_error(message: &str, env_files: &[(PathBuf, String)], written: &s
     let mut values = Secrets::default();
     env_files
         .iter()
-        .filter(|it| !is_compose_file(it))
+        .filter(|(path, text)| !is_compose_file(path, text))
         .for_each(|(_, text)| values.join(of_env_file(text)));
     // The path of a missing file stays readable, because the user is advised to create that file.
     let missing = missing_env_file(message).or_else(|| missing_file(message));
@@ -102,7 +102,7 @@ pub fn places(model: Model<'_>) -> BTreeSet<String> {
     all.filter(|place| secrets::may_show(place)).collect()
 }
 
-fn is_compose_file((path, text): &(PathBuf, String)) -> bool {
+fn is_compose_file(path: &Path, text: &str) -> bool {
     is_yaml(path)
         && Yaml::read(text)
             .keys(&[])

@@ -103,7 +103,7 @@ pub(crate) fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
     if is_own {
         while !clients.download.wait(DOWNLOAD_MAX) {}
     } else {
-        state.await_download(DOWNLOAD_MAX, (clients.clock, &clients.cancel));
+        state.await_download(DOWNLOAD_MAX, clients.clock, &clients.cancel);
     }
     !clients.cancel.is_set()
 }

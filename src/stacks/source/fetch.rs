@@ -83,7 +83,8 @@ pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Re
 pub fn fetch(
     clients: &Clients<'_>,
     repo: &Repo,
-    (repository, lock): (&Repository<'_>, &Lock),
+    repository: &Repository<'_>,
+    lock: &Lock,
     known: Option<&Commit>,
 ) -> Fetched {
     let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());

@@ -65,7 +65,8 @@ impl Outlines {
             record.services().map(|(key, _)| format!("service {}", key.service)).collect();
         recorded_names
             .extend(record.projects.values().flat_map(|past| past.topology.keys().cloned()));
-        let programs: BTreeSet<String> = record.services().map(program).collect();
+        let programs: BTreeSet<String> =
+            record.services().map(|(key, past)| program(key, past)).collect();
         // Consider the folders that mention more than half of the images, and take the one that
         // shares the most names.
         let alike =
@@ -80,7 +81,7 @@ impl Outlines {
 /// The entry by which an outline would mention the image of a compose service: `word postgres` for
 /// `docker.io/library/postgres:16`. An image that compose has built and named itself, such as
 /// `wiki-web`, appears in no file, so `service web` stands for it.
-fn program((key, past): (ServiceKey, &ServiceRecord)) -> String {
+fn program(key: ServiceKey, past: &ServiceRecord) -> String {
     if past.image == format!("{}-{}", key.project, key.service) {
         return format!("service {}", key.service);
     }

@@ -95,10 +95,11 @@ impl Repository<'_> {
     /// its next try. Returns `None` if waiting longer is of no use: the timeout is over, renew is
     /// asked to stop, or the lock file cannot be used. `wait` remembers when the waiting began.
     fn take_or_park(&self, wait: &mut LockWait) -> Resumable<Option<Lock>> {
-        let waits = (self.clock, self.cancel);
         let Some(doorbell) = self.doorbell else {
             return match self.take(Duration::ZERO) {
-                Err(LockError::Busy(_)) => wait.retry(self.lock_timeout, waits).map(|()| None),
+                Err(LockError::Busy(_)) => {
+                    wait.retry(self.lock_timeout, self.clock, self.cancel).map(|()| None)
+                }
                 taken => Ok(taken.ok()),
             };
         };
@@ -106,7 +107,7 @@ impl Repository<'_> {
         // released.
         let taken = self.with_lock_file(|path, files| Lock::take_or_ring(path, files, doorbell));
         if matches!(taken, Ok(None))
-            && let Some(left) = wait.left(self.lock_timeout, waits)
+            && let Some(left) = wait.left(self.lock_timeout, self.clock, self.cancel)
         {
             return Err(Halt::wait(self.clock, left.min(PAUSE_WITH_DOORBELL), WaitReason::Lock));
         }

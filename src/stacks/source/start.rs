@@ -42,7 +42,7 @@ pub(super) fn fetch(
     let (remote, branch) = (&*repo.remote, &*repo.branch);
     let read = || repository.with_repair(lock, |git| position::read(git, remote, branch));
     let head_start = clients.round.head_start.take().filter(|it| {
-        clients.clock.monotonic() < it.until && it.comparison.is_undisturbed(git, (remote, branch))
+        clients.clock.monotonic() < it.until && it.comparison.is_undisturbed(git, remote, branch)
     });
     let news = fetch::news(clients, repo, state);
     let may_fetch = clients.trigger != PUSH_TRIGGER;
@@ -69,7 +69,7 @@ pub(super) fn fetch(
     let has_upstream = known.is_none_or(|it| pushed::has_upstream(config, it));
     let upstream = known.and_then(|it| it.upstream.as_ref());
     let fetched = match may_fetch && (has_upstream || pushed::follows_branch(config, git)?) {
-        true => fetch::fetch(clients, repo, (repository, lock), upstream),
+        true => fetch::fetch(clients, repo, repository, lock, upstream),
         false => fetch::without_remote(clients),
     };
     if clients.cancel.is_set() {

@@ -92,9 +92,10 @@ impl TargetChoice {
         let is_plain = self.target == self.position.head
             && self.kept.as_ref()?.is_empty()
             && self.formerly_tracked.leaving.is_empty();
-        let branch = (&*config.repo.remote, &*config.repo.branch);
-        is_plain
-            .then(|| Comparison::new(git, branch, &self.position, self.differences.as_ref()?))?
+        let (remote, branch) = (&config.repo.remote, &config.repo.branch);
+        is_plain.then(|| {
+            Comparison::new(git, remote, branch, &self.position, self.differences.as_ref()?)
+        })?
     }
 
     /// Makes `fallback` the target, with `refused` as the reason. Without a fallback, fails with
@@ -150,8 +151,7 @@ pub fn fetch_and_choose(
     // list of paths lacks a submodule that could not be fetched.
     let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
     let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
-    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
-    {
+    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, id, tree) {
         log::debug!("{problem}");
     }
     Ok((choice, fetched))
@@ -229,7 +229,7 @@ pub fn choose(
     let push = load_push(state)?;
     let wanted = pushed::wanted(config, git, position, tip.clone(), push.as_ref())?;
     let known = known.filter(|_| wanted == tip);
-    choose_commit(config, state, git, position, (wanted, push.as_ref()), known)
+    choose_commit(config, state, git, position, wanted, push.as_ref(), known)
 }
 
 /// Chooses `wanted`, unless it may not be deployed or an untracked file is in its way. Then it
@@ -243,7 +243,8 @@ pub fn choose_commit(
     state: &StateDir,
     git: &Git<'_>,
     position: &TreePosition,
-    (wanted, push): (Commit, Option<&PushedCommit>),
+    wanted: Commit,
+    push: Option<&PushedCommit>,
     known: Option<Vec<Move>>,
 ) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));

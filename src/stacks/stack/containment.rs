@@ -114,7 +114,8 @@ impl Contained {
     pub fn drop_foreign_resources(
         &mut self,
         stacks: &[Stack],
-        (service, all): (&Service, &[Service]),
+        service: &Service,
+        all: &[Service],
         state: &StateDir,
         clients: &Clients<'_>,
     ) -> Result<(), Problem> {

@@ -113,7 +113,8 @@ impl DeclaredSettings {
         for (file, line) in dropped {
             let hint = "write it as `x-renew` at the top of the stack's own compose file, with `per_service` for one compose service";
             self.warnings.push(finding(
-                (file.as_ref(), *line),
+                file.as_ref(),
+                *line,
                 KEY,
                 ValueError::new("has no effect in this place or spelling", hint),
             ));
@@ -123,7 +124,7 @@ impl DeclaredSettings {
                 format!("stands in {first}:{line} too"),
                 "keep one block, since versions of compose merge them differently",
             );
-            self.errors.push(finding((file.as_ref(), *second), KEY, problem));
+            self.errors.push(finding(file.as_ref(), *second, KEY, problem));
         }
     }
 
@@ -301,11 +302,12 @@ impl Declaration<'_> {
     }
 
     fn finding(&self, path: &str, problem: ValueError) -> Diagnostic {
-        finding(self.place_of(path), path, problem)
+        let (file, line) = self.place_of(path);
+        finding(file, line, path, problem)
     }
 }
 
-fn finding((file, line): (&Path, usize), path: &str, problem: ValueError) -> Diagnostic {
+fn finding(file: &Path, line: usize, path: &str, problem: ValueError) -> Diagnostic {
     Diagnostic {
         line,
         path: path.to_owned(),

@@ -173,7 +173,8 @@ impl Stacks {
             self.list.iter().for_each(|stack| contained.learn(stack.model()));
             contained.drop_foreign_resources(
                 &self.list,
-                (service, resolver.all_services()),
+                service,
+                resolver.all_services(),
                 state,
                 clients,
             )?;

@@ -98,8 +98,8 @@ impl StateDir {
     }
 
     /// Waits at most `patience` until no download is under way.
-    pub(crate) fn await_download(&self, patience: Duration, waits: (&dyn Clock, &Cancel)) {
-        drop(Lock::take(&self.download_lock(), Files::OWN, patience, waits));
+    pub(crate) fn await_download(&self, patience: Duration, clock: &dyn Clock, cancel: &Cancel) {
+        drop(Lock::take(&self.download_lock(), Files::OWN, patience, (clock, cancel)));
     }
 
     fn download_lock(&self) -> PathBuf {

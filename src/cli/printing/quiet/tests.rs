@@ -47,7 +47,7 @@ impl Host {
         self.publish(report, minute);
         let ledger = events::own_problems(&self.config);
         let now = at(minute) + TimeDelta::seconds(1);
-        choose_output(report, names, (Some(self.state.root()), &ledger), by, now)
+        choose_output(report, names, Some(self.state.root()), &ledger, by, now)
     }
 
     fn mails(&self, report: &Report, minute: i64) -> bool {
@@ -179,8 +179,8 @@ fn an_open_problem_of_a_service_does_not_hide_one_that_stops_the_pass() {
         events::publish(&host.config, at(minute), None, Event::PassFailed(&problem));
         let (report, ledger) =
             (report(Outcome::Failed, Some(problem), ""), events::own_problems(&host.config));
-        let place = (Some(host.state.root()), &ledger[..]);
-        let output = choose_output(&report, &[], place, Unattended, at(minute));
+        let state = Some(host.state.root());
+        let output = choose_output(&report, &[], state, &ledger, Unattended, at(minute));
         assert_eq!(output != SyncOutput::Nothing, mails, "minute {minute}");
     }
     assert_eq!([12, 15].map(|minute| host.mails(&own, minute)), [true, false]);

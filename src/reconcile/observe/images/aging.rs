@@ -189,7 +189,7 @@ impl User<'_> {
             let is_same_base = built.is_some_and(|built| built.bases.contains_key(reference));
             return Ok(fact.local_id.clone().filter(|_| is_same_base));
         }
-        present_image(clients, (&self.key, self.declared), past, fact, containers)
+        present_image(clients, &self.key, self.declared, past, fact, containers)
     }
 
     /// Decides if this compose service keeps its `present` image, and until when.
@@ -243,7 +243,8 @@ impl User<'_> {
 /// Fails if the engine does not answer.
 pub(crate) fn present_image(
     clients: &Clients<'_>,
-    (key, declared): (&ServiceKey, &DesiredService),
+    key: &ServiceKey,
+    declared: &DesiredService,
     past: &ServiceRecord,
     fact: &ImageFact,
     containers: &[ContainerFact],

@@ -59,7 +59,7 @@ pub(in crate::reconcile::observe) fn compare(
             Builder::Operator => built_by_hand(source.recipe, record, reference, image),
             Builder::Renew => {
                 let bases = wanted_bases(sources, reference, images);
-                Some(built_by_renew(clients, source, &bases, record, (reference, image))?)
+                Some(built_by_renew(clients, source, &bases, record, reference, image)?)
             }
         };
         images.entry(reference.clone()).or_default().build = build;
@@ -141,7 +141,8 @@ fn built_by_renew(
     source: &Source<'_>,
     bases: &BaseImages,
     record: &Record,
-    (reference, image): (&str, &ImageFact),
+    reference: &str,
+    image: &ImageFact,
 ) -> Result<BuildFact, Problem> {
     // Find the latest recorded build from these very sources, and whether its image is still here.
     let mut all = record.images.built.get(reference).into_iter().flatten();

@@ -28,7 +28,8 @@ pub(in crate::reconcile::observe) enum Origin {
 /// from the record or the engine, or else by whether the registry has the image's own digest.
 pub(in crate::reconcile::observe) fn of(
     clients: &Clients<'_>,
-    (tag, image): (&Named, &Image),
+    tag: &Named,
+    image: &Image,
     answer: &Result<Digest, LookupFailure>,
     age_max: Duration,
     known: &Images,
@@ -51,7 +52,7 @@ pub(in crate::reconcile::observe) fn of(
             // Docker Hub denies access to a short name that it lacks, although none of them is
             // private.
             LookupFailureKind::Denied if is_short(tag) => Origin::ThisHost,
-            _ if looks_made_here(clients, (tag, image)) => Origin::ThisHost,
+            _ if looks_made_here(clients, tag, image) => Origin::ThisHost,
             _ => Origin::Unknown(failure),
         },
     }
@@ -59,7 +60,7 @@ pub(in crate::reconcile::observe) fn of(
 
 /// Returns true if it is certain that an image does not come from the registry of its tag, so that
 /// the registry need not be asked.
-pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known: &Images) -> bool {
+pub fn is_only_here(clients: &Clients<'_>, tag: &Named, image: &Image, known: &Images) -> bool {
     let id = image.id.as_str();
     // In the classic store, an image without a digest was made here, unless the record knows
     // better.
@@ -77,7 +78,7 @@ pub fn is_only_here(clients: &Clients<'_>, (tag, image): (&Named, &Image), known
 
 /// Returns true if the engine alone suggests that an image of the containerd store was built or
 /// loaded.
-pub fn looks_made_here(clients: &Clients<'_>, (tag, image): (&Named, &Image)) -> bool {
+pub fn looks_made_here(clients: &Clients<'_>, tag: &Named, image: &Image) -> bool {
     match by_engine(clients, image) {
         Some(ImageOrigin::Built | ImageOrigin::Loaded) => true,
         Some(ImageOrigin::Pulled | ImageOrigin::Partial) => false,
@@ -95,8 +96,8 @@ pub fn is_made_here(clients: &Clients<'_>, reference: &str, image: &Image) -> bo
     let Some((tag, own)) = tag.zip(image.unproven_digest()) else {
         return image.repo_digests.is_empty();
     };
-    is_only_here(clients, (tag, image), &known)
-        || matches!(of(clients, (tag, image), &Ok(own), Duration::ZERO, &known), Origin::ThisHost)
+    is_only_here(clients, tag, image, &known)
+        || matches!(of(clients, tag, image, &Ok(own), Duration::ZERO, &known), Origin::ThisHost)
 }
 
 /// Returns true for a name such as `nginx`, which only Docker itself can push.

@@ -19,7 +19,8 @@ use crate::state::{ServiceRecord, StateDir};
 /// The data of a `definition` that no container of the compose service has now.
 pub fn unmounted(
     key: &ServiceKey,
-    (model, definition): (Model<'_>, &Value),
+    model: Model<'_>,
+    definition: &Value,
     observation: &Observation,
 ) -> Vec<Data> {
     // renew's own mounts only show it the host.
@@ -36,11 +37,12 @@ pub fn unmounted(
 /// release. A compose service that has lost its container may have shared that data all along.
 pub fn new_to(
     key: &ServiceKey,
-    declared: (Model<'_>, &Value),
+    model: Model<'_>,
+    definition: &Value,
     observation: &Observation,
 ) -> Vec<Data> {
     let wrote = observation.record.service(key).map(written_in).unwrap_or_default();
-    let mut data = unmounted(key, declared, observation);
+    let mut data = unmounted(key, model, definition, observation);
     data.retain(|place| !wrote.iter().any(|it| it.contains(place)));
     data
 }
@@ -57,7 +59,8 @@ pub fn written_in(past: &ServiceRecord) -> Vec<Data> {
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn of(
-    (clients, state): (&Clients<'_>, &StateDir),
+    clients: &Clients<'_>,
+    state: &StateDir,
     data: &[Data],
 ) -> Result<Vec<(Container, Data)>, Problem> {
     let overlapping = |container: &Container| {

@@ -106,7 +106,7 @@ pub fn await_provider(scope: RunScope<'_>, plan: &Plan, wait: &mut LockWait) -> 
     for (provider, _) in providers(scope, plan)? {
         let mut earlier = cx.config.services.iter().take_while(|other| other.name != service.name);
         if earlier.any(|other| other.name.as_str() == provider) && busy(cx, &provider).is_some() {
-            return wait.retry(service.verify.timeout, (cx.clients.clock, &cx.clients.cancel));
+            return wait.retry(service.verify.timeout, cx.clients.clock, &cx.clients.cancel);
         }
     }
     Ok(())
@@ -292,7 +292,7 @@ impl TakerWait {
         let busy = busy(cx, taker);
         if busy.is_some() {
             self.taker = Some(taker.to_owned());
-            self.lock.retry(TAKER_TIMEOUT, (cx.clients.clock, &cx.clients.cancel))?;
+            self.lock.retry(TAKER_TIMEOUT, cx.clients.clock, &cx.clients.cancel)?;
         }
         Ok(busy)
     }

@@ -45,8 +45,8 @@ pub fn on_the_way_forward(
         Vec::from_iter(actions.iter().filter(|it| target.follows_git(&it.key())).cloned());
     let preflight =
         Preflight::new(scope.cx.clients, &target.stacks, observation, &following, scope.top());
-    for stack in target.stacks.list.iter().zip(&target.desired.stacks) {
-        for network in examine(&preflight, stack, &observation.record)? {
+    for (stack, desired) in target.stacks.list.iter().zip(&target.desired.stacks) {
+        for network in examine(&preflight, stack, desired, &observation.record)? {
             // `danger` is the refusal of this change, and `renew accept` stores its fingerprint.
             // `members` are the compose services on the network that get new containers.
             if let Renewal::Impossible(_, problem) = network.renewal
@@ -69,8 +69,8 @@ fn on_the_way_back(
 ) -> Result<Blocked, Problem> {
     let (stacks, mut blocked) = (target.effective_stacks(), Blocked::new());
     let preflight = Preflight::new(scope.cx.clients, stacks, observation, actions, scope.top());
-    for stack in stacks.list.iter().zip(&target.effective().stacks) {
-        for network in examine(&preflight, stack, &observation.record)? {
+    for (stack, desired) in stacks.list.iter().zip(&target.effective().stacks) {
+        for network in examine(&preflight, stack, desired, &observation.record)? {
             // `goes_back` means that a compose service on the network returns to its deployed
             // version. The network stays as it is, which blocks only an address outside it.
             if let Renewal::Impossible(staying, why) = &network.renewal

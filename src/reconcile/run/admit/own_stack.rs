@@ -62,7 +62,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked 
 pub fn admit(
     scope: RunScope<'_>,
     plan: &Plan,
-    (record, tried): (&Record, &[Action]),
+    record: &Record,
+    tried: &[Action],
     wait: &mut LockWait,
 ) -> Resumable<()> {
     let Some(key) = key_in(scope, plan) else { return Ok(()) };
@@ -70,7 +71,7 @@ pub fn admit(
     let actions = blocked::expected(scope, plan, tried)?;
     if let Some(duty) = Duty::of(cx.clients, cx.config, scope.name()) {
         if actions.iter().any(|action| action.belongs_to(&key)) {
-            return prepare(scope, &duty, (plan, record), &key, wait);
+            return prepare(scope, &duty, plan, record, &key, wait);
         }
         // Any change ends the probation of the one before.
         let comparison = Comparison::new(plan, record);
@@ -95,7 +96,8 @@ pub fn admit(
 fn prepare(
     scope: RunScope<'_>,
     duty: &Duty<'_>,
-    (plan, record): (&Plan, &Record),
+    plan: &Plan,
+    record: &Record,
     key: &ServiceKey,
     wait: &mut LockWait,
 ) -> Resumable<()> {
@@ -110,7 +112,7 @@ fn prepare(
     if RunningChange::all(&cx.state).iter().any(|(service, _)| service != scope.name()) {
         cx.clients.show(Doing::new(Phase::Checking, "that the changes of other stacks have ended"));
         let patience = cx.config.here().map(Service::longest_wait).max().unwrap_or_default();
-        wait.retry(patience, (cx.clients.clock, &cx.clients.cancel))?;
+        wait.retry(patience, cx.clients.clock, &cx.clients.cancel)?;
     }
     Ok(duty.copy_state()?)
 }

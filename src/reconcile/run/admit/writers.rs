@@ -110,8 +110,8 @@ pub fn note_arrivals(
         let Some((stack, definition)) = in_git.filter(|_| plan.target.follows_git(&key)) else {
             continue;
         };
-        let new = writers::new_to(&key, (stack.model(), definition), &plan.observation);
-        let found = writers::of((cx.clients, &cx.state), &new)?;
+        let new = writers::new_to(&key, stack.model(), definition, &plan.observation);
+        let found = writers::of(cx.clients, &cx.state, &new)?;
         for data in new {
             let others = found.iter().filter(|(_, theirs)| theirs.overlaps(&data));
             let mut beside = BTreeSet::from_iter(others.map(|(container, _)| container.key()));
@@ -271,12 +271,11 @@ impl Search<'_> {
             else {
                 continue;
             };
-            let new_version = (stack.model(), definition);
             // Of the data that the taker does not mount yet, it is a newcomer on the part that its
             // release lacks too, provided that it is created from git.
-            let mut data = writers::unmounted(&taker, new_version, observation);
+            let mut data = writers::unmounted(&taker, stack.model(), definition, observation);
             if target.follows_git(&taker) {
-                let new = writers::new_to(&taker, new_version, observation);
+                let new = writers::new_to(&taker, stack.model(), definition, observation);
                 data.retain(|place| !new.contains(place));
                 waits.extend(self.of_newcomer(&taker, &new)?);
             }
@@ -330,7 +329,7 @@ impl Search<'_> {
         let (mut waits, kind) = (Vec::new(), Kind::TakenOver);
         for (container, theirs) in self.staying_writers(taker, data)? {
             let writer = container.key();
-            if self.has_taken_over((&writer, &theirs), (taker, data))
+            if self.has_taken_over(&writer, &theirs, taker, data)
                 && let Some(owner) = self.deployer_of(&container)?
             {
                 waits.push(Wait { taker: taker.clone(), writer, data: theirs, owner, kind });
@@ -344,7 +343,7 @@ impl Search<'_> {
             let keeps_taken_data = |theirs: &Data| {
                 data.iter().any(|place| place.overlaps(theirs))
                     && has_data(&target.effective_stacks().list, &writer, theirs)
-                    && self.has_taken_over((&writer, theirs), (taker, data))
+                    && self.has_taken_over(&writer, theirs, taker, data)
             };
             if let Some(data) =
                 past.into_iter().flat_map(writers::written_in).find(keeps_taken_data)
@@ -361,8 +360,10 @@ impl Search<'_> {
     /// other, they share the data instead. If the arrivals cannot be read, a takeover is assumed.
     fn has_taken_over(
         &self,
-        (writer, data): (&ServiceKey, &Data),
-        (former, places): (&ServiceKey, &[Data]),
+        writer: &ServiceKey,
+        data: &Data,
+        former: &ServiceKey,
+        places: &[Data],
     ) -> bool {
         let Some(all) = arrivals::load(&self.scope.cx.state) else { return true };
         let arrival = |key: &ServiceKey, data: &Data| {
@@ -393,7 +394,7 @@ impl Search<'_> {
                     || is_replaced && !has_data(effective, &container.key(), data)
             })
         };
-        let mut found = writers::of((cx.clients, &cx.state), data)?;
+        let mut found = writers::of(cx.clients, &cx.state, data)?;
         found.retain(|(it, data)| {
             !it.belongs_to(taker) && !self.leaving.contains(&it.id) && !lets_go(it, data)
         });

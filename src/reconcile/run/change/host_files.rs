@@ -78,7 +78,7 @@ pub fn move_for(
         writers
             .extend(all.iter().filter(|it| is_due || exchange.leaving.contains_key(it)).cloned());
     }
-    stop(scope, plan, &writers, actions, record, (applied, report))?;
+    stop(scope, plan, &writers, actions, record, applied, report)?;
     note_leaving(scope, plan, &exchange, &mut known, record, report)?;
     let unmoved = files::move_for(scope, plan, record)?;
     for (path, (key, content)) in &due {
@@ -193,7 +193,8 @@ fn stop(
     writers: &Keys,
     actions: Vec<Action>,
     record: &mut LockedRecord<'_>,
-    (applied, report): (&mut Applied, &mut ServiceReport),
+    applied: &mut Applied,
+    report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let is_managed =
         |it: &&ServiceKey| scope.service.for_compose_service(&it.service).mode == Mode::Apply;

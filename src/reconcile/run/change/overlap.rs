@@ -17,7 +17,8 @@ use crate::stacks::stack::declared;
 pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
-    (actions, turns): (&[Action], &[Turn]),
+    actions: &[Action],
+    turns: &[Turn],
     report: &mut ServiceReport,
 ) -> Result<Overlaps, Problem> {
     let check = OverlapCheck {

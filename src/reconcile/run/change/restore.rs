@@ -96,7 +96,8 @@ pub fn with_data(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
-    (applied, report): (&mut Applied, &mut ServiceReport),
+    applied: &mut Applied,
+    report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let cx = scope.cx;
     report.notes.extend(begin_change(scope, record)?);

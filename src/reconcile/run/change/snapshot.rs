@@ -113,7 +113,7 @@ impl Snapshotting {
             // A check that forbids all stops forbids those for a snapshot too.
             plan.vetoes.on_stops().map_or(Ok(()), |(_, problem)| Err(problem.clone()))?;
             let copying = prepare(scope, plan, &snapshot, record, report)?;
-            stop(scope, plan, (&snapshot, actions), record, applied, report)?;
+            stop(scope, plan, &snapshot, actions, record, applied, report)?;
             self.copying = Some((snapshot, copying, scope.now()));
         }
         let Some((snapshot, copying, since)) = &mut self.copying else { return Ok(()) };
@@ -207,7 +207,8 @@ fn entries(
 fn stop(
     scope: RunScope<'_>,
     plan: &Plan,
-    (snapshot, actions): (&SnapshotPlan, Vec<Action>),
+    snapshot: &SnapshotPlan,
+    actions: Vec<Action>,
     record: &mut LockedRecord<'_>,
     applied: &mut Applied,
     report: &mut ServiceReport,

@@ -62,7 +62,8 @@ struct Ending<'a> {
 pub fn note(
     scope: RunScope<'_>,
     plan: &Plan,
-    (applied, decision): (&Applied, &Decision),
+    applied: &Applied,
+    decision: &Decision,
     record: &Record,
 ) {
     // If the env file could not be read, as when a vault does not answer, the stacks have not

@@ -36,12 +36,7 @@ pub fn with_volume(plan: &Plan) -> Keys {
 
 /// Sends a notice for each orphan with an anonymous volume that the run has stopped, or that leaves
 /// the release with the `new` record.
-pub fn announce(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    applied: &Applied,
-    (old, new): (&Record, &Record),
-) {
+pub fn announce(scope: RunScope<'_>, plan: &Plan, applied: &Applied, old: &Record, new: &Record) {
     // A kept orphan is only news to somebody who has asked for orphans to be removed.
     if plan.target.desired.orphans != Orphans::Remove {
         return;
@@ -86,7 +81,8 @@ pub fn forget_former(
     scope: RunScope<'_>,
     plan: &Plan,
     applied: &Applied,
-    (old, new): (&Record, &Record),
+    old: &Record,
+    new: &Record,
 ) -> Result<(), Problem> {
     let (Plan { target, observation, .. }, state) = (plan, &scope.cx.state);
     // First the containers that renew once stopped as orphans and that run again, as after a

@@ -57,7 +57,7 @@ pub fn record(
     // A failed version that git still asks for is an error in every run, not only in the first.
     let quarantined = waits::problem(scope.name(), record, &decision);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
-    let stored = release::store(scope, plan, record, (applied, &decision), report);
+    let stored = release::store(scope, plan, record, applied, &decision, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     if applied.has_worked()
         && let Err(problem) = host_files::settle(scope, plan, record)

@@ -75,7 +75,8 @@ pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -
 pub fn after_run(
     scope: RunScope<'_>,
     plan: &Plan,
-    (applied, decision): (&Applied, &Decision),
+    applied: &Applied,
+    decision: &Decision,
     new: &Record,
 ) -> Result<Pending, Problem> {
     let target = &plan.target;

@@ -68,7 +68,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     {
         add_aside(Reason::Refused.name(), &request.describe(), Some(EventName::Refused));
     }
-    if let Some(message) = stray_ids(plan, (old, &new), &applied.earlier_settings) {
+    if let Some(message) = stray_ids(plan, old, &new, &applied.earlier_settings) {
         add_aside(Cause::NoEffect.key(), &message, None);
     }
     // A commit's consent has been used if a refusal that it accepted (one of its `dangers`) is no
@@ -137,7 +137,7 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
 ///
 /// An ID is reported only if its stack waits for one, and no new ID matches on this host. In any
 /// other case the IDs are likely to be meant for other hosts.
-fn stray_ids(plan: &Plan, (old, new): (&Record, &Record), earlier: &[Block]) -> Option<String> {
+fn stray_ids(plan: &Plan, old: &Record, new: &Record, earlier: &[Block]) -> Option<String> {
     // Collect the compose services that wait for a person.
     let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
     let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));

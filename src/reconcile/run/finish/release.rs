@@ -58,7 +58,8 @@ pub fn store(
     scope: RunScope<'_>,
     plan: &Plan,
     old: &LockedRecord<'_>,
-    (applied, decision): (&Applied, &Decision),
+    applied: &Applied,
+    decision: &Decision,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
@@ -123,12 +124,12 @@ pub fn store(
         // up the snapshots that have expired.
         ordered::settle(applied, &mut new);
         data_record::settle(scope, plan, applied, &mut new);
-        report.notes.extend(data_record::expire(scope, plan, (old, n_kept), &mut new));
+        report.notes.extend(data_record::expire(scope, plan, old, n_kept, &mut new));
     }
     // Forget the networks that were joined by hand once the new containers have run.
     extra_networks::settle(scope, plan, &mut new, report);
     // If the pending changes cannot be worked out, the release must be stored all the same.
-    if let Err(problem) = note_pending(scope, plan, (applied, decision), &mut new, report) {
+    if let Err(problem) = note_pending(scope, plan, applied, decision, &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
     // The data of a compose service that leaves the release stays on the host. Its last version is
@@ -139,11 +140,11 @@ pub fn store(
     }
     tidy_images(scope, plan, old, &mut new);
 
-    let stored = write(scope, plan, (old, n_kept), &mut new);
+    let stored = write(scope, plan, old, n_kept, &mut new);
     if stored.is_ok() {
-        against_git::note(scope, plan, (applied, decision), &new);
-        orphans::announce(scope, plan, applied, (old, &new));
-        if let Err(problem) = orphans::forget_former(scope, plan, applied, (old, &new)) {
+        against_git::note(scope, plan, applied, decision, &new);
+        orphans::announce(scope, plan, applied, old, &new);
+        if let Err(problem) = orphans::forget_former(scope, plan, applied, old, &new) {
             log::warn!("{}: {problem}", scope.name());
         }
     }
@@ -159,7 +160,8 @@ pub fn store(
 fn write(
     scope: RunScope<'_>,
     plan: &Plan,
-    (old, n_kept): (&LockedRecord<'_>, usize),
+    old: &LockedRecord<'_>,
+    n_kept: usize,
     new: &mut Record,
 ) -> Result<(), Problem> {
     // Skip the write if the file that the run has loaded already has exactly this record.
@@ -223,14 +225,15 @@ fn note_ports(
 fn note_pending(
     scope: RunScope<'_>,
     plan: &Plan,
-    (applied, decision): (&Applied, &Decision),
+    applied: &Applied,
+    decision: &Decision,
     new: &mut Record,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     if scope.is_beside_build() {
         return Ok(());
     }
-    new.pending = pending::after_run(scope, plan, (applied, decision), new)?;
+    new.pending = pending::after_run(scope, plan, applied, decision, new)?;
     if let Some(warning) = pending::warning(scope, plan, applied, &new.pending)? {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
@@ -242,7 +245,7 @@ fn note_pending(
 fn tidy_images(scope: RunScope<'_>, plan: &Plan, old: &Record, new: &mut Record) {
     let Plan { target, observation, .. } = plan;
     pulled_tags::tidy(scope.cx.clients, old, new, observation);
-    supersede(scope.cx, scope.service, (old, archive::n_kept(scope, old)), new, observation);
+    supersede(scope.cx, scope.service, old, archive::n_kept(scope, old), new, observation);
     if !scope.is_beside_build() {
         let sources = Sources::of(&target.stacks, scope.service);
         tags::tidy(scope.cx, &sources, new, observation);

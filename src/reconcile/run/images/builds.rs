@@ -90,7 +90,8 @@ impl Building {
         scope: RunScope<'_>,
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
-        (applied, report): (&mut Applied, &mut ServiceReport),
+        applied: &mut Applied,
+        report: &mut ServiceReport,
     ) -> Resumable<()> {
         // First rebuild the lost images. Each success changes the record, so the plan is made anew.
         while let Some(rebuild) = self.rebuilds.last_mut() {

@@ -62,7 +62,7 @@ impl Pulling {
         let (RunScope { cx, service, .. }, Pulling { wanted, jobs, pulls }) = (scope, self);
         let (pulls, before) = pulls.get_or_insert_with(|| {
             let before = ImagesBeforePull::list(cx.clients, service);
-            (Pulls::new(jobs.clone(), hopeless(scope, plan, record, (jobs, &[]))), before)
+            (Pulls::new(jobs.clone(), hopeless(scope, plan, record, jobs, &[])), before)
         });
         plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
         plan.pulled.extend(jobs.iter().map(|job| job.reference.clone()));
@@ -100,7 +100,7 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<
         Vec::from_iter(plan.actions.iter().flat_map(|it| plan.builds_for(scope, it)).cloned());
     // The platforms are checked too, unless this preview only serves another service's run.
     let mut failing = failing_pulls(scope.cx, &jobs, !scope.cx.previews_partner.get());
-    failing.extend(hopeless(scope, plan, record, (&jobs, &builds)));
+    failing.extend(hopeless(scope, plan, record, &jobs, &builds));
     plan.vetoes.add_images(Source::Image, failing);
     // If a container mounts one of the images that would be pulled, plan again as if it were here.
     let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
@@ -117,7 +117,8 @@ fn hopeless(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
-    (jobs, builds): (&PullJobs, &[String]),
+    jobs: &PullJobs,
+    builds: &[String],
 ) -> UnavailableImages {
     let images = jobs.iter().map(|job| &job.reference).chain(builds);
     let mut skipped = backoff::skipped_images(scope, record, images, plan);

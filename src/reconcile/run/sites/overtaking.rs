@@ -87,7 +87,8 @@ pub fn any_commit(scope: RunScope<'_>) -> WantedFix {
 pub fn fix_of(
     scope: RunScope<'_>,
     plan: &Plan,
-    (record, applied): (&Record, &Applied),
+    record: &Record,
+    applied: &Applied,
     suspects: &Keys,
 ) -> Option<WantedFix> {
     let has_new_image = |key: &ServiceKey| {

@@ -99,7 +99,7 @@ pub fn review(
     let stage = if record.attempts.is_empty() && record.order.is_none() {
         CopyStage::Unused
     } else if new_containers(record, observation).next().is_none()
-        || has_served(scope.cx.clients, &target.stacks, (record, observation), taken)?
+        || has_served(scope.cx.clients, &target.stacks, record, observation, taken)?
         || others_wrote()?
     {
         CopyStage::Kept
@@ -162,7 +162,8 @@ pub fn use_last_resort(record: &mut Record) -> bool {
 pub fn expire(
     scope: RunScope<'_>,
     plan: &Plan,
-    (old, n_kept): (&Record, usize),
+    old: &Record,
+    n_kept: usize,
     new: &mut Record,
 ) -> Vec<String> {
     // No snapshot expires while an order of `renew rollback` is open, because the order may restore

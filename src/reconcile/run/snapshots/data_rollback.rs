@@ -81,7 +81,7 @@ pub fn find(
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
     let circle = ties.circle(tied);
     fresh.retain(|copy| circle.places.contains(&copy.place));
-    let ran = ran(scope, plan, record, change, (&circle, taken))?;
+    let ran = ran(scope, plan, record, change, &circle, taken)?;
     let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     // A restore needs that no container outside this service writes to the data, and that nothing,
@@ -171,7 +171,8 @@ fn ran(
     plan: &Plan,
     record: &Record,
     Change { changed, failed, served }: &Change<'_>,
-    (circle, taken): (&Circle, DateTime<Utc>),
+    circle: &Circle,
+    taken: DateTime<Utc>,
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
     let (members, mut ran) = (plan.members(scope)?, BTreeMap::new());
     for container in members.ran(&circle.members, taken)? {

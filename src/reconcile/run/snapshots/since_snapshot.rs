@@ -74,7 +74,8 @@ pub fn with_neighbourhood<T>(
 pub fn in_demand(
     scope: RunScope<'_>,
     plan: &Plan,
-    (ties, circle): (&DataTies, &Circle),
+    ties: &DataTies,
+    circle: &Circle,
     clients: &Keys,
 ) -> Result<Keys, Problem> {
     let members = plan.members(scope)?;

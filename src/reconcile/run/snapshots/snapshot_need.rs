@@ -254,7 +254,7 @@ impl SnapshotPlan {
         // First find the candidates. Then exclude those that a running container seems to need
         // although no compose file says so (`in_demand`).
         let mut parts = Parts { acted_on, changed, running, in_demand: Keys::new() };
-        parts.in_demand = in_demand(scope, plan, (ties, circle), &ties.held(circle, &parts))?;
+        parts.in_demand = in_demand(scope, plan, ties, circle, &ties.held(circle, &parts))?;
         // A client that has crashed is held too, or healing would start it during the change.
         let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
         let returning: Keys = self.stopping.iter().map(Container::key).chain(starting).collect();

@@ -32,7 +32,8 @@ use crate::sys::sha256::sha256;
 /// date.
 pub fn review(
     scope: RunScope<'_>,
-    (target, observation): (&Target, &Observation),
+    target: &Target,
+    observation: &Observation,
     planned: &[Action],
     record: &mut Record,
 ) -> bool {

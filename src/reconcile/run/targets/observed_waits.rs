@@ -29,7 +29,7 @@ impl Target {
         // Once in a run, note how far the rollback of each failed compose service has come.
         if self.released.is_none() {
             self.released =
-                Some(waits::released(scope, record, (&self.stacks, &self.desired), observation)?);
+                Some(waits::released(scope, record, &self.stacks, &self.desired, observation)?);
         }
         for (key, why) in self.waits_for_tools(observation) {
             self.waiting.add(Waiter::ComposeService(key), why);
@@ -117,7 +117,7 @@ impl Target {
     ) -> WaitList {
         let images = seen.map(|seen| &seen.observed.images);
         let released = self.released.clone().unwrap_or_default();
-        waits::from_record(scope, record, (&self.stacks, &self.desired), &released, images)
+        waits::from_record(scope, record, &self.stacks, &self.desired, &released, images)
     }
 
     /// Which version each compose service is to run, given the waits that are known so far.

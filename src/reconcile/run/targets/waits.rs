@@ -31,7 +31,8 @@ const FAILURES_NAMED: usize = 3;
 pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
-    (stacks, desired): (&Stacks, &Desired),
+    stacks: &Stacks,
+    desired: &Desired,
     released: &BTreeMap<ServiceKey, Released>,
     images: Option<&BTreeMap<String, ImageFact>>,
 ) -> WaitList {
@@ -114,7 +115,8 @@ fn held(record: &Record, desired: &Desired) -> Vec<ServiceKey> {
 pub fn released(
     scope: RunScope<'_>,
     record: &Record,
-    (stacks, desired): (&Stacks, &Desired),
+    stacks: &Stacks,
+    desired: &Desired,
     observation: &Observation,
 ) -> Result<BTreeMap<ServiceKey, Released>, Problem> {
     let mut all = BTreeMap::new();

@@ -123,7 +123,7 @@ impl UrlCheck {
             }
         }
         let since = scope.cx.clients.clock.monotonic();
-        let sites = SiteCheck::new(scope, plan, (record, applied), &changed);
+        let sites = SiteCheck::new(scope, plan, record, applied, &changed);
         let patience = scope.service.verify.timeout;
         let (databases, overtaking) = Default::default();
         UrlCheck { changed, stale, databases, since, patience, sites, overtaking }
@@ -202,7 +202,7 @@ impl UrlCheck {
         if !self.has_silent_site() || record.order.is_some() {
             return None;
         }
-        let fix = || overtaking::fix_of(scope, plan, (record, applied), &self.sites.suspects(plan));
+        let fix = || overtaking::fix_of(scope, plan, record, applied, &self.sites.suspects(plan));
         self.overtaking.poll(scope, fix)
     }
 

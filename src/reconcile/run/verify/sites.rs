@@ -62,14 +62,15 @@ impl SiteCheck {
     pub fn new(
         scope: RunScope<'_>,
         plan: &Plan,
-        (record, applied): (&Record, &Applied),
+        record: &Record,
+        applied: &Applied,
         changed: &Keys,
     ) -> SiteCheck {
         if changed.is_empty() || scope.service.host_settings.ignores_sites() {
             return SiteCheck::default();
         }
         let before = record.pending.sites.clone().unwrap_or_default();
-        let mut open = select(scope, plan, (record, applied), &before, changed);
+        let mut open = select(scope, plan, record, applied, &before, changed);
         let mut in_git = OthersInGit::default();
         for watched in open.iter_mut().filter(|it| matches!(it.duty, Duty::Own(_))) {
             let arriving = logins::arriving(scope, plan, record, &mut in_git, &watched.named);
@@ -241,7 +242,8 @@ impl SiteCheck {
 fn select(
     scope: RunScope<'_>,
     plan: &Plan,
-    (record, applied): (&Record, &Applied),
+    record: &Record,
+    applied: &Applied,
     before: &SitesBefore,
     changed: &Keys,
 ) -> Vec<Watched> {

@@ -20,17 +20,21 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::text_or_empty;
 
 /// A number of files and their total size in bytes.
-type Limit = (usize, u64);
+#[derive(Debug, Clone, Copy)]
+struct Limit {
+    files: usize,
+    bytes: u64,
+}
 
 /// Up to this size, all files in the folder of a stack are written along with its compose files.
 /// That costs less than one more git process for each file that turns out to be needed.
-const BESIDE: Limit = (100, 2 << 20);
+const BESIDE: Limit = Limit { files: 100, bytes: 2 << 20 };
 
 /// A repository up to this size is widened to all its files.
-const WHOLE: Limit = (5_000, 32 << 20);
+const WHOLE: Limit = Limit { files: 5_000, bytes: 32 << 20 };
 
 /// The limit of a partial export, far above the needs of real stacks.
-const IN_PART: Limit = (50_000, 256 << 20);
+const IN_PART: Limit = Limit { files: 50_000, bytes: 256 << 20 };
 
 impl Export {
     /// Writes the compose files of a stack, its `.env` and the other files in its folder.
@@ -244,8 +248,8 @@ impl Export {
     }
 }
 
-fn fits(files: &[TreeEntry<'_>], (files_max, bytes_max): Limit) -> bool {
-    files.len() <= files_max && files.iter().map(|entry| entry.size).sum::<u64>() <= bytes_max
+fn fits(files: &[TreeEntry<'_>], limit: Limit) -> bool {
+    files.len() <= limit.files && files.iter().map(|entry| entry.size).sum::<u64>() <= limit.bytes
 }
 
 fn too_large(files: &[TreeEntry<'_>]) -> Problem {
@@ -254,8 +258,8 @@ fn too_large(files: &[TreeEntry<'_>]) -> Problem {
         Cause::GitTreeTooLarge,
         format!(
             "compose files name more than {} files or {} MB of the repository, such as {example}",
-            IN_PART.0,
-            IN_PART.1 >> 20
+            IN_PART.files,
+            IN_PART.bytes >> 20
         ),
         "give the files that the stacks need unique names, or keep the other files elsewhere",
     )
@@ -263,7 +267,7 @@ fn too_large(files: &[TreeEntry<'_>]) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::{fits, is_exportable, too_large};
+    use super::{Limit, fits, is_exportable, too_large};
     use crate::git::{EntryKind, TreeEntry};
 
     #[test]
@@ -271,8 +275,10 @@ mod tests {
         let file = |path, size| TreeEntry { path, kind: EntryKind::File, oid: "aa", size };
         let files = [file("a", 1), file("large", 1 << 20), file("b", 0)];
         let bytes = (1 << 20) + 1;
-        for (limit, expected) in [((3, bytes), true), ((2, bytes), false), ((3, bytes - 1), false)]
+        for (n_files, bytes, expected) in
+            [(3, bytes, true), (2, bytes, false), (3, bytes - 1, false)]
         {
+            let limit = Limit { files: n_files, bytes };
             assert_eq!(fits(&files, limit), expected, "{limit:?}");
         }
         let message = too_large(&files).to_string();

@@ -298,7 +298,7 @@ impl TreeDiff<'_> {
         suspects.retain(|it| !inputs.contains(&it.path) && !self.is_named_like_input(it));
         // Let git judge the content of the rest. A file may just be at the version of a deployed
         // release, because the change of its service waits.
-        written::find(self.git, commit, (&suspects, listed), &self.released(&users))
+        written::find(self.git, commit, &suspects, listed, &self.released(&users))
     }
 
     /// Finds the written files that come back into git unchanged. One commit removes `acme.json`,

@@ -103,8 +103,10 @@ impl Phase {
                     let build = Build::start(
                         cx,
                         service,
-                        (source, &cx.resolver),
-                        (&private, &own_bases),
+                        source,
+                        &cx.resolver,
+                        &private,
+                        &own_bases,
                         builder,
                     )?;
                     Phase::Running(std::mem::take(bases), Box::new(build))

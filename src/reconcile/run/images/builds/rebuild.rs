@@ -71,7 +71,7 @@ impl Rebuild {
                 let mut commits =
                     [&lost.commit, &record.commit].into_iter().filter(|id| !id.is_empty());
                 all.extend(
-                    commits.find_map(|id| Rebuild::at(scope, plan, stack, id, (&past.image, lost))),
+                    commits.find_map(|id| Rebuild::at(scope, plan, stack, id, &past.image, lost)),
                 );
             }
         }
@@ -84,7 +84,8 @@ impl Rebuild {
         plan: &Plan,
         stack: &Stack,
         commit: &str,
-        (reference, lost): (&String, &BuiltImage),
+        reference: &String,
+        lost: &BuiltImage,
     ) -> Option<Rebuild> {
         let (RunScope { cx, service, .. }, Stacks { env, contained, .. }) =
             (scope, &plan.target.stacks);
@@ -149,7 +150,7 @@ impl Rebuild {
             record.store()?;
             let resolver = cx.resolver.of_commit(&self.commit);
             self.running =
-                Some(Build::start(cx, service, (source, &resolver), (&name, &bases), builder)?);
+                Some(Build::start(cx, service, source, &resolver, &name, &bases, builder)?);
         }
         Ok(self.record_result(scope, record)?)
     }

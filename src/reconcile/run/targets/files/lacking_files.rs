@@ -51,7 +51,8 @@ impl LackingFiles {
     /// `top` is the root of the working tree.
     pub(in crate::reconcile::run::targets) fn find(
         top: &Path,
-        (stacks, desired): (&Stacks, &Desired),
+        stacks: &Stacks,
+        desired: &Desired,
         observation: &Observation,
     ) -> LackingFiles {
         // Find the compose services that run from another directory (`elsewhere`), with the host
@@ -75,7 +76,7 @@ impl LackingFiles {
         for danger in found.into_iter().filter(|it| it.kind == DangerKind::ProjectMismatch) {
             let mut places = Places::default();
             for (key, seen) in versions.iter().filter(|(key, _)| key.project == danger.project) {
-                places.add(top, stacks, (key, seen), observation);
+                places.add(top, stacks, key, seen, observation);
             }
             all.push((danger.description, places));
         }
@@ -98,7 +99,8 @@ impl Places {
         &mut self,
         top: &Path,
         stacks: &Stacks,
-        (key, seen): (&ServiceKey, &ServiceRecord),
+        key: &ServiceKey,
+        seen: &ServiceRecord,
         observation: &Observation,
     ) {
         let Some((stack, service)) = declared(&stacks.list, key) else { return };

@@ -37,7 +37,7 @@ pub fn keep_images(
             {
                 let (clients, containers) = (scope.cx.clients, &observed.containers);
                 // Usually that is the image on record. Failing that, take the one under the tag.
-                let present = present_image(clients, (&key, declared), past, fact, containers)?;
+                let present = present_image(clients, &key, declared, past, fact, containers)?;
                 let id = present.unwrap_or(tagged);
                 fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
             }
