@@ -7,6 +7,7 @@ pub(crate) mod inside;
 pub(crate) mod peers;
 
 use std::collections::BTreeSet;
+use std::io::Read;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::{fs, io};
@@ -135,9 +136,30 @@ pub fn holder(port: &Port) -> Option<Holder> {
 /// The listening sockets in the network namespace of the calling thread.
 fn own_entries(protocol: Protocol) -> impl Iterator<Item = Entry> {
     let net = Path::new("/proc/thread-self/net");
-    protocol.tables().into_iter().flat_map(move |table| {
-        entries(&fs::read_to_string(net.join(table)).unwrap_or_default(), protocol)
-    })
+    protocol
+        .tables()
+        .into_iter()
+        .flat_map(move |table| entries(&read_table(&net.join(table)).unwrap_or_default(), protocol))
+}
+
+/// Reads a table of `/proc/net`.
+///
+/// The kernel fills a page with whole lines for each read (seq_file), so a read that brings less than half
+/// of one is the last. To ask once more would make it walk all connections of the host again.
+fn read_table(path: &Path) -> io::Result<String> {
+    const PAGE_BYTES_MIN: usize = 4096;
+    let (mut file, mut bytes) = (fs::File::open(path)?, Vec::new());
+    let mut page = [0; PAGE_BYTES_MIN];
+    loop {
+        let count = match file.read(&mut page) {
+            Err(cause) if cause.kind() == io::ErrorKind::Interrupted => continue,
+            count => count?,
+        };
+        bytes.extend_from_slice(&page[..count]);
+        if count < PAGE_BYTES_MIN / 2 {
+            return Ok(String::from_utf8_lossy(&bytes).into_owned());
+        }
+    }
 }
 
 /// Ports inside a container.
@@ -228,7 +250,7 @@ fn is_in(process: u32, container: &str) -> bool {
 mod tests {
     use std::net::{IpAddr, TcpListener, UdpSocket};
 
-    use super::{Entry, Port, Protocol, entries, holder};
+    use super::{Entry, Port, Protocol, entries, holder, own_entries};
 
     fn port(address: &str, number: u16, protocol: Protocol) -> Port {
         Port { address: address.parse().ok(), number, protocol }
@@ -249,6 +271,16 @@ mod tests {
         ];
         assert_eq!(found, expected);
         assert!(entries(tcp, Protocol::Udp).is_empty());
+    }
+
+    #[test]
+    fn a_table_of_several_pages_is_read_whole() {
+        let listeners = Vec::from_iter((0..100).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()));
+        let numbers = Vec::from_iter(listeners.iter().map(|it| it.local_addr().unwrap().port()));
+        // The kernel may skip a line when another socket closes between two pages.
+        let listed = (0..3).flat_map(|_| own_entries(Protocol::Tcp));
+        let listed = Vec::from_iter(listed.map(|entry| entry.port.number));
+        assert!(numbers.iter().all(|number| listed.contains(number)));
     }
 
     #[test]

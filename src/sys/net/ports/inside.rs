@@ -10,7 +10,8 @@ use std::net::Ipv4Addr;
 use std::{fs, io};
 
 use super::{
-    Entry, InnerPorts, Port, Protocol, entries, is_in, own_entries, processes, sockets_of,
+    Entry, InnerPorts, Port, Protocol, entries, is_in, own_entries, processes, read_table,
+    sockets_of,
 };
 use crate::sys::process::identity::Identity;
 
@@ -52,8 +53,8 @@ pub(crate) fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
 
 /// A file of `/proc/net` as the first process of a container sees it, unless that `pid` is another's.
 pub(super) fn table(container: &str, pid: i32, name: &str) -> Option<String> {
-    let bytes = fs::read(format!("/proc/{pid}/net/{name}")).ok()?;
-    is_in(pid.try_into().ok()?, container).then(|| String::from_utf8_lossy(&bytes).into_owned())
+    let text = read_table(format!("/proc/{pid}/net/{name}").as_ref()).ok()?;
+    is_in(pid.try_into().ok()?, container).then_some(text)
 }
 
 /// A [`table`] of sockets, or no text if the kernel counts none of that kind in use. To print a table of
