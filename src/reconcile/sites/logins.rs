@@ -42,11 +42,7 @@ struct Member {
 
 impl Logins {
     pub fn among(candidates: &[Candidate<'_>]) -> Logins {
-        let defines_any = |it: &Candidate<'_>| {
-            let mut all = traefik::middlewares(&labels(it.definition)).into_values();
-            all.any(|middleware| matches!(middleware, Middleware::ForwardAuth(_)))
-        };
-        if !candidates.iter().any(defines_any) {
+        if !candidates.iter().any(|it| defines_login(it.definition)) {
             return Logins::default();
         }
         Logins(candidates.iter().map(|it| (it.key.clone(), Member::of(it))).collect())
@@ -101,6 +97,12 @@ impl Logins {
         let logins = self.0.iter().filter(|(key, it)| *key == by || is_named(key, it));
         logins.filter(|(_, it)| !it.is_contained).map(|(key, it)| (key, &*it.service)).collect()
     }
+}
+
+/// Returns true if a compose service defines a middleware that asks a login.
+pub fn defines_login(definition: &Value) -> bool {
+    let mut all = traefik::middlewares(&labels(definition)).into_values();
+    all.any(|middleware| matches!(middleware, Middleware::ForwardAuth(_)))
 }
 
 impl Member {

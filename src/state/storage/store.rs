@@ -58,6 +58,12 @@ impl StateDir {
         Ok(text.escape_ascii().to_string())
     }
 
+    /// Returns true if the record of a service can be read, and has this word in any case.
+    pub(crate) fn record_mentions(&self, service: &str, word: &str) -> bool {
+        let text = file::read_cached(&self.record_path(service)).ok().flatten().unwrap_or_default();
+        text.windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+    }
+
     /// Returns true if a successor is part of a release.
     pub(crate) fn is_proven(&self, successor: &Successor) -> bool {
         self.record(&successor.service)

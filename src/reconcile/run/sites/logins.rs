@@ -15,7 +15,7 @@ use crate::decide::plan::ServiceKey;
 use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::sites::logins::{Candidate, Logins};
+use crate::reconcile::sites::logins::{Candidate, Logins, defines_login};
 use crate::reconcile::sites::named::StackSite;
 use crate::stacks::model::network::sites::labels;
 use crate::stacks::model::network::traefik;
@@ -25,7 +25,15 @@ use crate::state::record::sites::Login;
 
 /// The logins among the releases of all services. The `record` is that of the run.
 pub fn released(scope: RunScope<'_>, record: &Record) -> Logins {
-    let read = |other: &Service| scope.cx.state.record(other.name.as_str()).ok();
+    // Most hosts have no login, and a search of the records is much cheaper than to parse them.
+    let state = &scope.cx.state;
+    if !record.services().any(|(_, it)| defines_login(&it.definition["service"]))
+        && !others::all(scope)
+            .any(|other| state.record_mentions(other.name.as_str(), "forwardauth"))
+    {
+        return Logins::default();
+    }
+    let read = |other: &Service| state.record(other.name.as_str()).ok();
     let records = Vec::from_iter(others::all(scope).filter_map(|it| Some((it, read(it)?))));
     let mut candidates = Vec::new();
     for (service, record) in records.iter().map(|(a, b)| (*a, b)).chain([(scope.service, record)]) {
