@@ -5,7 +5,7 @@
 //! version of compose to the next, even for the same files. The settings that compose gives the
 //! engine do not, so they decide about a container that another version has created. Each key is
 //! turned into a set of strings ("words"), once from the definition and once from the container
-//! (docker/compose `pkg/compose/create.go`). `RULES` says how each key is compared.
+//! (docker/compose `pkg/compose/create.go`).
 
 mod attachments;
 mod limits;
@@ -124,7 +124,7 @@ pub fn differences(definition: &Value, shown: &Shown) -> BTreeSet<String> {
         definition: &definition,
         service: &definition["service"],
         container: &shown.container,
-        image: &image["Config"],
+        image_config: &image["Config"],
         engine: &shown.engine,
         api: shown.api,
     };
@@ -144,9 +144,11 @@ impl Sides<'_> {
         match rule {
             Rule::Host(field) => declared == self.host(field),
             Rule::HostIfSet(field) => declared.is_empty() || declared == self.host(field),
-            Rule::HostIfAble(field, ability) => self.lacks(ability) || declared == self.host(field),
+            Rule::HostIfAble(field, ability) => {
+                self.kernel_lacks(ability) || declared == self.host(field)
+            }
             Rule::Inherited(field) if declared.is_empty() => {
-                words(&self.image[field]) == words(self.config(field))
+                words(&self.image_config[field]) == words(self.config(field))
             }
             Rule::Config(field) | Rule::Inherited(field) => declared == words(self.config(field)),
             Rule::By(agree) => agree(self),

@@ -2,9 +2,8 @@
 //! definition.
 //!
 //! These rules of `likeness` serve containers whose hash label is of no use, as when another
-//! version of compose made them. Each returns true if the two sides agree: `meant` is what the
-//! definition declares, and `had` is what the engine shows. They allow for the defaults that
-//! compose or the engine fills in.
+//! version of compose made them. Each returns true if the two sides agree. They allow for the
+//! defaults that compose or the engine fills in.
 
 use std::net::IpAddr;
 
@@ -34,17 +33,17 @@ fn device_word([source, target, permissions]: [String; 3]) -> String {
 }
 
 pub(super) fn devices(it: &Sides<'_>) -> bool {
-    let mut meant: Words =
+    let mut expected: Words =
         items(&it.service["devices"]).map(declared_device).map(device_word).collect();
     // An entry that is no path is a name such as `nvidia.com/gpu=all`: see `device_requests`.
-    meant.retain(|device| device.starts_with('/'));
-    let mut had = Words::new();
+    expected.retain(|device| device.starts_with('/'));
+    let mut actual = Words::new();
     for one in items(it.host_config("Devices")) {
         let parts =
             ["PathOnHost", "PathInContainer", "CgroupPermissions"].map(|field| text(&one[field]));
-        had.insert(device_word(parts));
+        actual.insert(device_word(parts));
     }
-    meant == had
+    expected == actual
 }
 
 /// Compares the GPUs, and the devices of the container device interface.
@@ -57,24 +56,27 @@ pub(super) fn device_requests(it: &Sides<'_>) -> bool {
     let reserved = &it.service["deploy"]["resources"]["reservations"]["devices"];
     let declared = items(&it.service["gpus"]).chain(items(reserved));
     let by_name = items(&it.service["devices"]).map(declared_device).map(|[source, ..]| source);
-    let meant: Words = declared
+    let expected: Words = declared
         .flat_map(|one| request(&one["driver"], &one["count"], &one["device_ids"]))
         .chain(by_name.filter(|source| !source.starts_with('/')))
         .collect();
-    let had = items(it.host_config("DeviceRequests"));
-    meant == had.flat_map(|one| request(&one["Driver"], &one["Count"], &one["DeviceIDs"])).collect()
+    let actual = items(it.host_config("DeviceRequests"));
+    expected
+        == actual
+            .flat_map(|one| request(&one["Driver"], &one["Count"], &one["DeviceIDs"]))
+            .collect()
 }
 
 pub(super) fn ports(it: &Sides<'_>) -> bool {
-    let mut meant = Words::new();
+    let mut expected = Words::new();
     for port in items(&it.service["ports"]) {
-        meant.insert(binding(&inner_port(port), &port["host_ip"], &port["published"]));
+        expected.insert(binding(&inner_port(port), &port["host_ip"], &port["published"]));
     }
-    let mut had = Words::new();
+    let mut actual = Words::new();
     for (inner, all) in entries(it.host_config("PortBindings")) {
-        had.extend(items(all).map(|one| binding(inner, &one["HostIp"], &one["HostPort"])));
+        actual.extend(items(all).map(|one| binding(inner, &one["HostIp"], &one["HostPort"])));
     }
-    meant == had
+    expected == actual
 }
 
 fn inner_port(port: &Value) -> String {
@@ -95,11 +97,11 @@ fn binding(inner: &str, host: &Value, published: &Value) -> String {
 
 /// Compares `expose`. The container may also expose the ports of its image and its published ports.
 pub(super) fn exposed_ports(it: &Sides<'_>) -> bool {
-    let meant = single_ports(words(&it.service["expose"]));
-    let had = single_ports(names(it.config("ExposedPorts")));
-    let mut implied = single_ports(names(&it.image["ExposedPorts"]));
+    let expected = single_ports(words(&it.service["expose"]));
+    let actual = single_ports(names(it.config("ExposedPorts")));
+    let mut implied = single_ports(names(&it.image_config["ExposedPorts"]));
     implied.extend(single_ports(names(it.host_config("PortBindings"))));
-    meant.is_subset(&had) && had.difference(&meant).all(|port| implied.contains(port))
+    expected.is_subset(&actual) && actual.difference(&expected).all(|port| implied.contains(port))
 }
 
 /// Expands ranges of ports and adds the protocol, since versions differ in whether they do so.
@@ -119,30 +121,30 @@ fn single_ports(ranges: Words) -> Words {
 /// container to it, which means that the container comes from another definition.
 pub(super) fn networks(it: &Sides<'_>) -> bool {
     let declared = &it.service["networks"];
-    let had = &it.container["NetworkSettings"]["Networks"];
-    let mut undeclared = names(had);
-    for (key, wanted) in entries(declared) {
+    let actual = &it.container["NetworkSettings"]["Networks"];
+    let mut undeclared = names(actual);
+    for (key, options) in entries(declared) {
         let name = text(&it.definition["networks"][key]["name"]);
-        if !had.get(&name).is_some_and(|end| is_joined_as(it, wanted, end)) {
+        if !actual.get(&name).is_some_and(|endpoint| is_joined_as(it, options, endpoint)) {
             return false;
         }
         undeclared.remove(&name);
     }
-    declared.is_null() || undeclared.iter().all(|name| is_joined_by_hand(it, name, &had[name]))
+    declared.is_null() || undeclared.iter().all(|name| is_joined_by_hand(it, name, &actual[name]))
 }
 
-/// Returns true if the container's endpoint in a network (`end`) has the `wanted` aliases and fixed
+/// Returns true if the container's endpoint in a network has the declared aliases and fixed
 /// addresses.
-fn is_joined_as(it: &Sides<'_>, wanted: &Value, end: &Value) -> bool {
-    let meant = words(&wanted["aliases"]);
-    let had = words(&end["Aliases"]);
-    let fixed = &end["IPAMConfig"];
-    meant.is_subset(&had)
-        && had.difference(&meant).all(|alias| is_implied_alias(it, alias))
-        && address(&wanted["ipv4_address"]) == address(&fixed["IPv4Address"])
-        && address(&wanted["ipv6_address"]) == address(&fixed["IPv6Address"])
-        && addresses(&wanted["link_local_ips"]) == addresses(&fixed["LinkLocalIPs"])
-        && (it.api < API_WITH_ENDPOINT_MAC || has_mac(it, &wanted["mac_address"]))
+fn is_joined_as(it: &Sides<'_>, options: &Value, endpoint: &Value) -> bool {
+    let expected = words(&options["aliases"]);
+    let actual = words(&endpoint["Aliases"]);
+    let fixed = &endpoint["IPAMConfig"];
+    expected.is_subset(&actual)
+        && actual.difference(&expected).all(|alias| is_implied_alias(it, alias))
+        && address(&options["ipv4_address"]) == address(&fixed["IPv4Address"])
+        && address(&options["ipv6_address"]) == address(&fixed["IPv6Address"])
+        && addresses(&options["link_local_ips"]) == addresses(&fixed["LinkLocalIPs"])
+        && (it.api < API_WITH_ENDPOINT_MAC || has_mac(it, &options["mac_address"]))
 }
 
 /// Returns true for an alias that compose or the engine adds. The container may have been renamed
@@ -157,9 +159,9 @@ fn is_implied_alias(it: &Sides<'_>, alias: &str) -> bool {
 
 /// Returns true if somebody other than compose has connected the container to a `network`. Compose
 /// creates a container in one network, its `NetworkMode`, and joins it to the others.
-fn is_joined_by_hand(it: &Sides<'_>, network: &str, end: &Value) -> bool {
+fn is_joined_by_hand(it: &Sides<'_>, network: &str, endpoint: &Value) -> bool {
     *it.host_config("NetworkMode") != network
-        && !is_joined_by_compose(end, &own_name(it), &compose_label(it, "service"))
+        && !is_joined_by_compose(endpoint, &own_name(it), &compose_label(it, "service"))
 }
 
 /// Compares DNS servers or search domains. Their order counts, since the resolver tries them in
@@ -171,14 +173,14 @@ pub(super) fn resolver_list(it: &Sides<'_>, key: &str, field: &str) -> bool {
 /// Compares the mode of a namespace. If it joins another container, any container will do here,
 /// because the planner checks which one is joined.
 pub(super) fn namespace(it: &Sides<'_>, key: &str, field: &str) -> bool {
-    let (declared, had) = (text(&it.service[key]), text(it.host_config(field)));
+    let (declared, actual) = (text(&it.service[key]), text(it.host_config(field)));
     let joins = |mode: &str| mode.starts_with("service:") || mode.starts_with("container:");
     match declared.as_str() {
-        "" => had != "host" && !joins(&had),
+        "" => actual != "host" && !joins(&actual),
         // Later engines enter the name of their default network.
-        "default" => had == "default" || had == "bridge",
-        mode if joins(mode) => joins(&had),
-        mode => mode == had,
+        "default" => actual == "default" || actual == "bridge",
+        mode if joins(mode) => joins(&actual),
+        mode => mode == actual,
     }
 }
 
@@ -195,11 +197,11 @@ pub(super) fn container_name(it: &Sides<'_>) -> bool {
 /// namespace is joined, or else the start of a container ID. Any ID is accepted, since a container
 /// that another tool has copied has the ID of its predecessor.
 pub(super) fn hostname(it: &Sides<'_>) -> bool {
-    let (declared, had) = (text(&it.service["hostname"]), text(it.config("Hostname")));
+    let (declared, actual) = (text(&it.service["hostname"]), text(it.config("Hostname")));
     if !declared.is_empty() {
-        return declared == had;
+        return declared == actual;
     }
-    it.borrows("NetworkMode") || it.borrows("UTSMode") || is_short_id(&had)
+    it.joins_namespace("NetworkMode") || it.joins_namespace("UTSMode") || is_short_id(&actual)
 }
 
 /// Compares `domainname`, unless the container joins the network of another and gets its domain.
@@ -222,13 +224,14 @@ pub(super) fn mac_address(it: &Sides<'_>) -> bool {
     is_dropped || has_mac(it, &it.service["mac_address"])
 }
 
-/// Returns true if no MAC address is `meant`, or the container has it in some network. An empty
+/// Returns true if no MAC address is declared, or the container has it in some network. An empty
 /// address agrees too, since a stopped container may show none.
-fn has_mac(it: &Sides<'_>, meant: &Value) -> bool {
-    let ends = entries(&it.container["NetworkSettings"]["Networks"]);
-    let mut had = ends.map(|(_, end)| text(&end["MacAddress"]));
-    let meant = text(meant).to_lowercase().replace('-', ":");
-    meant.is_empty() || had.any(|address| address.is_empty() || address.to_lowercase() == meant)
+fn has_mac(it: &Sides<'_>, expected: &Value) -> bool {
+    let endpoints = entries(&it.container["NetworkSettings"]["Networks"]);
+    let mut actual = endpoints.map(|(_, endpoint)| text(&endpoint["MacAddress"]));
+    let expected = text(expected).to_lowercase().replace('-', ":");
+    expected.is_empty()
+        || actual.any(|address| address.is_empty() || address.to_lowercase() == expected)
 }
 
 fn own_name(it: &Sides<'_>) -> String {

@@ -18,8 +18,7 @@ pub struct Sides<'s> {
     pub service: &'s Value,
     /// The container as `docker inspect` prints it.
     pub container: &'s Value,
-    /// The `Config` of the container's image.
-    pub image: &'s Value,
+    pub image_config: &'s Value,
     /// The description of the engine, and the version of its API.
     pub engine: &'s Value,
     pub api: (u32, u32),
@@ -39,13 +38,13 @@ impl Sides<'_> {
     }
 
     /// Returns true if the engine says that its kernel lacks an `ability`.
-    pub fn lacks(&self, ability: &str) -> bool {
+    pub fn kernel_lacks(&self, ability: &str) -> bool {
         self.engine[ability] == false
     }
 
-    /// Returns true if the mode in a `field` is the namespace of the host, or of another container.
-    pub fn borrows(&self, field: &str) -> bool {
-        let mode = text(self.host_config(field));
+    /// Returns true if the container joins a namespace of the host, or of another container.
+    pub fn joins_namespace(&self, mode_field: &str) -> bool {
+        let mode = text(self.host_config(mode_field));
         mode == "host" || mode.starts_with("container:")
     }
 }

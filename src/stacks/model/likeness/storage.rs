@@ -1,9 +1,8 @@
 //! Compares the mounts of a container with those in its compose definition.
 //!
 //! These rules of `likeness` serve containers whose hash label is of no use, as when another
-//! version of compose made them. Each returns true if the declared mounts (`meant`) agree with
-//! those that the engine shows (`had`). Configs and secrets from files count as read-only bind
-//! mounts.
+//! version of compose made them. Each returns true if the declared mounts agree with those that the
+//! engine shows. Configs and secrets from files count as read-only bind mounts.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +36,8 @@ impl Mount {
 /// Compares all mounts and their options. An anonymous volume counts only if it is declared, since
 /// a container also gets such volumes from its image and from its predecessor.
 pub(super) fn mounts(it: &Sides<'_>) -> bool {
-    let meant = declared_mounts(it);
-    let mut had = shown_mounts(it);
+    let expected = declared_mounts(it);
+    let mut actual = shown_mounts(it);
     let inherits = items(&it.service["volumes_from"]).next().is_some();
     // The two differ if only one of them has `volumes_from`.
     if inherits == it.host("VolumesFrom").is_empty() {
@@ -46,9 +45,9 @@ pub(super) fn mounts(it: &Sides<'_>) -> bool {
     }
     // The engine does not say which mounts are those of the other container.
     if inherits {
-        had.retain(|target, _| meant.contains_key(target));
+        actual.retain(|target, _| expected.contains_key(target));
     }
-    meant == had && items(&it.service["volumes"]).all(|volume| has_options(it, volume))
+    expected == actual && items(&it.service["volumes"]).all(|volume| has_options(it, volume))
 }
 
 fn declared_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
@@ -57,7 +56,7 @@ fn declared_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
         let kind = text(&volume["type"]);
         let source = text(&volume["source"]);
         let source = match kind.as_str() {
-            // For a file that renew decrypts, `path_of` gives the path of the plain text.
+            // For a file that renew decrypts, the container mounts the plain text.
             "bind" => path_of(volume).unwrap_or(source),
             "volume" if source.is_empty() => continue,
             "volume" => text(&it.definition["volumes"][&source]["name"]),
@@ -116,12 +115,12 @@ fn has_options(it: &Sides<'_>, volume: &Value) -> bool {
 }
 
 pub(super) fn tmpfs(it: &Sides<'_>) -> bool {
-    let mut meant = Words::new();
+    let mut expected = Words::new();
     for entry in words(&it.service["tmpfs"]) {
         let (target, options) = entry.split_once(':').unwrap_or((&entry, ""));
-        meant.insert(format!("{target}={options}"));
+        expected.insert(format!("{target}={options}"));
     }
-    meant == it.host("Tmpfs")
+    expected == it.host("Tmpfs")
 }
 
 fn path(value: &Value) -> String {
