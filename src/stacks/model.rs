@@ -180,15 +180,14 @@ impl<'m> Model<'m> {
         Some(name)
     }
 
-    /// Describes one service for the planner. `sources` maps mounted paths to git object ids, and
-    /// `top` is the root of the working tree. Symbolic links in bind sources are left for the
+    /// Describes one service for the planner. Symbolic links in bind sources are left for the
     /// caller to resolve.
     pub fn desired(
         &self,
         name: &str,
         service: &Value,
         policy: Policy,
-        sources: &BTreeMap<String, String>,
+        oids_by_path: &BTreeMap<String, String>,
         top: &Path,
     ) -> DesiredService {
         let mounted = self.mounted(service, top);
@@ -199,7 +198,7 @@ impl<'m> Model<'m> {
             definition: self.definition_hash(service),
             files: mounted
                 .into_iter()
-                .filter_map(|path| sources.get(&path).map(|oid| (path.clone(), oid.clone())))
+                .filter_map(|path| oids_by_path.get(&path).map(|oid| (path.clone(), oid.clone())))
                 .into_map(),
             env: None,
             mounts: self.mounts(service),

@@ -56,16 +56,15 @@ pub struct Stack {
     /// The compose services whose deployed definition replaces git's in this model, because their
     /// change has to wait.
     pub recorded: BTreeSet<String>,
-    /// Hash of compose's inputs at the time when this value was created.
-    inputs: String,
+    initial_inputs_sha256: String,
 }
 
 impl Stack {
     /// Creates a stack, and hashes its *inputs*: what compose made the model from. This reads the
     /// inputs that git does not track, such as a `.env` on the host.
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
-        let inputs = inputs(&resolved, &spec);
-        Stack { spec, resolved, recorded: BTreeSet::new(), inputs }
+        let initial_inputs_sha256 = inputs(&resolved, &spec);
+        Stack { spec, resolved, recorded: BTreeSet::new(), initial_inputs_sha256 }
     }
 
     /// Returns the hash of compose's inputs as the next run will compute it.
@@ -75,16 +74,17 @@ impl Stack {
     pub fn inputs_to_record(&self) -> String {
         // A `Stamp` is the metadata of a file, taken when the stack was resolved.
         if self.resolved.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp) {
-            return self.inputs.clone();
+            return self.initial_inputs_sha256.clone();
         }
         inputs(&self.resolved, &self.spec)
     }
 
-    /// Returns true if a deployed compose service (`recorded`) came from the same inputs as this
-    /// stack, but through another version of compose. Any difference between the two definitions
-    /// then lies only in how compose prints them.
-    fn only_compose_changed(&self, recorded: &ServiceRecord) -> bool {
-        recorded.inputs == self.inputs && recorded.compose_version != self.resolved.compose_version
+    /// Returns true if a deployed compose service came from the same inputs as this stack, but
+    /// through another version of compose. Any difference between the two definitions then lies
+    /// only in how compose prints them.
+    fn only_compose_changed(&self, deployed: &ServiceRecord) -> bool {
+        deployed.inputs == self.initial_inputs_sha256
+            && deployed.compose_version != self.resolved.compose_version
     }
 
     /// Returns true if the stack's compose is older than this major and minor version.
@@ -134,8 +134,7 @@ impl Stack {
         Model::new(&self.resolved.model)
     }
 
-    /// The project directory, which is the folder of the first compose file. `top` is the root of
-    /// the working tree.
+    /// The project directory, which is the folder of the first compose file.
     pub fn folder(&self, top: &Path) -> PathBuf {
         self.spec.folder_in(top)
     }
@@ -285,9 +284,9 @@ mod tests {
         };
         std::fs::write(&env, "A=1").unwrap();
         let stack = resolve();
-        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+        assert_eq!(stack.inputs_to_record(), resolve().initial_inputs_sha256);
         std::fs::remove_file(&env).unwrap();
-        assert_ne!(stack.inputs, resolve().inputs);
-        assert_eq!(stack.inputs_to_record(), resolve().inputs);
+        assert_ne!(stack.initial_inputs_sha256, resolve().initial_inputs_sha256);
+        assert_eq!(stack.inputs_to_record(), resolve().initial_inputs_sha256);
     }
 }

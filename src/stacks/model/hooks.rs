@@ -62,27 +62,26 @@ pub fn pre_start_mut(service: &mut Value) -> impl Iterator<Item = &mut Map<Strin
 /// Makes a model that has only the compose service `name`, from its `definition` and with only
 /// these `hooks` as its `pre_start`.
 ///
-/// `image` is the image of its container, which a hook runs by default. `containers` names a
-/// container for each other compose service. The model lacks those compose services, so
+/// A hook runs `service_image` by default. The model lacks the other compose services, so
 /// `network_mode: service:vpn` becomes `container:NAME`, and likewise for other shared namespaces
 /// and volumes.
 pub fn model_of_one(
     name: &str,
     definition: &Value,
     hooks: &[Value],
-    image: &str,
-    containers: &ContainerNames,
+    service_image: &str,
+    container_by_service: &ContainerNames,
 ) -> Value {
     let mut own = definition["service"].as_object().cloned().unwrap_or_default();
     own.retain(|key, _| !LEFT_OUT.contains(&key.as_str()));
-    own.insert("image".to_owned(), json!(image));
-    refer_to_containers(&mut own, containers);
+    own.insert("image".to_owned(), json!(service_image));
+    refer_to_containers(&mut own, container_by_service);
     let mut own = Value::Object(own);
     if !hooks.is_empty() {
         own["pre_start"] = hooks.into();
     }
     for hook in pre_start_mut(&mut own) {
-        refer_to_containers(hook, containers);
+        refer_to_containers(hook, container_by_service);
     }
     let mut model = definition.as_object().cloned().unwrap_or_default();
     model.remove("service");

@@ -10,14 +10,14 @@ use crate::problem::{Cause, Problem};
 /// containers in a docker network. It bounds the code that compares services pairwise.
 const SERVICES_MAX: usize = 1024;
 
-/// Parses the output of `compose config --format json`, after `real` has rewritten its paths.
+/// Parses the output of `compose config --format json`, with its paths rewritten.
 ///
 /// # Errors
 /// `compose_answer` if the output is not a model; `compose_config` if it has too many services.
-pub fn read(text: &[u8], real: impl Fn(&str) -> String) -> Result<Value, Problem> {
+pub fn read(text: &[u8], rewrite_paths: impl Fn(&str) -> String) -> Result<Value, Problem> {
     let text = std::str::from_utf8(text).map_err(|_| malformed("UTF-8"))?;
-    let model: Value =
-        serde_json::from_str(&real(text)).map_err(|cause| malformed(&format!("JSON: {cause}")))?;
+    let model: Value = serde_json::from_str(&rewrite_paths(text))
+        .map_err(|cause| malformed(&format!("JSON: {cause}")))?;
     if !model.is_object() {
         return Err(malformed("an object"));
     }

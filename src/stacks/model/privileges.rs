@@ -206,10 +206,10 @@ impl Asks {
         }
     }
 
-    /// Adds the containers named after the prefix `lead`, as in `container:NAME:ro`, `NAME:alias`.
-    fn containers(&mut self, value: &Value, lead: &str) {
+    /// Adds the containers named after `prefix`, as in `container:NAME:ro`, `NAME:alias`.
+    fn containers(&mut self, value: &Value, prefix: &str) {
         for text in texts(value) {
-            if let Some(name) = text.strip_prefix(lead) {
+            if let Some(name) = text.strip_prefix(prefix) {
                 self.add(Thing::Container, name.split(':').next().unwrap_or_default());
             }
         }

@@ -106,11 +106,11 @@ pub fn content(entry: &Value) -> Option<String> {
 
 /// Fills in the values of variables that a recorded definition lacks, as one of an earlier renew
 /// does. An entry keeps the `content` that compose printed for it, and otherwise gets the value
-/// from `other`, if that names the same variable. Returns true if any value was added.
-pub fn complete(definition: &mut Value, other: &Value) -> bool {
+/// from `current_definition`, if that names the same variable. Returns true if any value was added.
+pub fn complete(definition: &mut Value, current_definition: &Value) -> bool {
     let mut found = false;
     for section in SECTIONS {
-        for (name, entry) in other[*section].as_object().into_iter().flatten() {
+        for (name, entry) in current_definition[*section].as_object().into_iter().flatten() {
             let Some(value) = entry.get(VALUE) else { continue };
             let old = definition.get_mut(*section).and_then(|all| all.get_mut(name));
             let Some(old) = old.and_then(Value::as_object_mut) else { continue };

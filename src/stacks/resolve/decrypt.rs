@@ -57,7 +57,8 @@ pub fn decrypt(
     let output = outputs
         .entry(format!("{} {file}", service.name))
         .or_insert_with(|| run(service, file, resolver, clients));
-    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let printer =
+        EnvPrinter { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
     let plain = output.clone().and_then(|plain| match usage {
         Use::Variables => printer.variables(plain),
         Use::Mount if sops_ending(&String::from_utf8_lossy(&plain)).is_some() => {
@@ -80,7 +81,8 @@ fn run(
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Vec<u8>, Problem> {
-    let printer = EnvPrinter { field: Cause::DecryptCommand, words: &service.decrypt_command };
+    let printer =
+        EnvPrinter { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
     let job = printer.job(service, resolver)?;
     let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
     let place = resolver.export()?.root().join(file);

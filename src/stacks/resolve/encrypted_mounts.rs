@@ -150,9 +150,9 @@ impl EncryptedMounts<'_> {
         if entry.is_some_and(|entry| entry.kind == EntryKind::Program) { 0o755 } else { 0o644 }
     }
 
-    /// Writes the plain text to `place`, with the owner and the mode that the encrypted file has in
-    /// the working tree, or will get there.
-    fn write(&self, file: &str, place: &Path, plain: &[u8]) -> io::Result<()> {
+    /// Writes the plain text to `plain_path`, with the owner and the mode that the encrypted file
+    /// has in the working tree, or will get there.
+    fn write(&self, file: &str, plain_path: &Path, plain: &[u8]) -> io::Result<()> {
         let (top, state) = (self.resolver.git.top(), StateDir::at(&self.resolver.state_dir));
         let (mut mode, mut owner) = (self.mode_in_git(file), top.metadata()?);
         // The mode in the working tree counts only if git agrees on whether the file is executable.
@@ -165,11 +165,11 @@ impl EncryptedMounts<'_> {
             owner = original;
         }
         // The engine creates a missing bind source as a folder that everybody can read. After a
-        // loss of the state directory, both `place` and its parent may be such folders.
+        // loss of the state directory, both `plain_path` and its parent may be such folders.
         Files::OWN.create_private_dirs(&state.opened())?;
         Files::OWN.set_mode(&state.opened(), 0o700)?;
-        let _ = Files::OWN.remove_dir(place);
-        // The file is prepared in a temporary folder, so that it appears at `place` complete.
+        let _ = Files::OWN.remove_dir(plain_path);
+        // The file is prepared in a temporary folder, so that it appears at `plain_path` complete.
         Files::OWN.create_private_dirs(&state.temp())?;
         let folder = TempDir::create_in(&state.temp())?;
         let new = folder.path().join("plain");
@@ -178,7 +178,7 @@ impl EncryptedMounts<'_> {
         if crate::sys::env::effective_uid() == 0 {
             Files::OWN.set_owner(&new, owner.uid(), owner.gid())?;
         }
-        Files::OWN.rename(&new, place)?;
+        Files::OWN.rename(&new, plain_path)?;
         Files::OWN.sync_dir(&state.opened())
     }
 }

@@ -43,7 +43,7 @@ pub fn env_of(
     if service.env_command.is_empty() {
         return Env::read(service.env_file.as_deref(), clients);
     }
-    let printer = EnvPrinter { field: Cause::EnvCommand, words: &service.env_command };
+    let printer = EnvPrinter { failure_cause: Cause::EnvCommand, argv: &service.env_command };
     let mut outputs = resolver.memory.env_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
         kept_output::cached_or_run(service, resolver, clients, || {
@@ -55,10 +55,9 @@ pub fn env_of(
 
 /// A command of the configuration that prints an env file.
 pub(super) struct EnvPrinter<'s> {
-    /// The cause that the command's failures get. Its key is the name of the field in renew.json.
-    pub field: Cause,
-    /// The program and its arguments.
-    pub words: &'s [String],
+    /// The key of this cause is the name of the field in renew.json.
+    pub failure_cause: Cause,
+    pub argv: &'s [String],
 }
 
 impl EnvPrinter<'_> {
@@ -69,7 +68,7 @@ impl EnvPrinter<'_> {
         }
         // Any argument may be a script of the commit, as in `sh decrypt.sh`.
         if !service.may_run_scripts() {
-            let field = self.field.key();
+            let field = self.failure_cause.key();
             return Err(Problem::setup(
                 Cause::NotAllowed,
                 format!(
@@ -78,26 +77,26 @@ impl EnvPrinter<'_> {
                 "add \"scripts\" to `contained.allow`, or use env_file",
             ));
         }
-        // The command may read any file of the commit. It runs in `base`, the folder `repo.dir`.
-        let (export, base) = (resolver.whole_export()?, resolver.git.base());
-        let mut job = Job::new(self.locate(export, base)?, service.timeouts.script)
-            .args(self.words.iter().skip(1))
+        // The command may read any file of the commit. It runs in `repo.dir`.
+        let (export, relative_repo_dir) = (resolver.whole_export()?, resolver.git.base());
+        let mut job = Job::new(self.locate(export, relative_repo_dir)?, service.timeouts.script)
+            .args(self.argv.iter().skip(1))
             .env("PATH", sys::env::search_path())
             .env("HOME", sys::disk::trust::home())
             .env("LANG", "C.UTF-8")
             .env("RENEW_SERVICE", service.name.as_str())
             .env("RENEW_COMMIT", &resolver.revision.commit.id);
-        job.cwd = Some(export.root().join(export.links().inside(base)?));
+        job.cwd = Some(export.root().join(export.links().inside(relative_repo_dir)?));
         Ok(job)
     }
 
     fn program(&self) -> &str {
-        self.words.first().map_or("", String::as_str)
+        self.argv.first().map_or("", String::as_str)
     }
 
     /// The program for messages: of `env NAME=VALUE PROGRAM`, the one that it starts.
     fn real_program(&self) -> &str {
-        let started = self.words.iter().skip(1).find(|word| !word.contains('='));
+        let started = self.argv.iter().skip(1).find(|word| !word.contains('='));
         let is_env = Path::new(self.program()).ends_with("env");
         started
             .filter(|word| is_env && !word.starts_with('-'))
@@ -105,12 +104,13 @@ impl EnvPrinter<'_> {
     }
 
     /// Finds the program. A relative path means a file of the commit, never an untracked one.
-    fn locate(&self, export: &Export, base: &Path) -> Result<PathBuf, Problem> {
+    fn locate(&self, export: &Export, relative_repo_dir: &Path) -> Result<PathBuf, Problem> {
         let program = self.program();
         if program.starts_with('/') || !program.contains('/') {
             return Ok(program.into());
         }
-        let path = export.links().inside(&sys::disk::path::normal(&base.join(program)))?;
+        let path =
+            export.links().inside(&sys::disk::path::normal(&relative_repo_dir.join(program)))?;
         match export.entry(&path.to_string_lossy()) {
             Some(entry) if entry.kind == EntryKind::Program => Ok(export.root().join(path)),
             Some(_) | None => Err(self.failure(
@@ -128,7 +128,7 @@ impl EnvPrinter<'_> {
         // encrypted file may hold only placeholders. From `env_command` it is an error, because a
         // script whose lookups fail prints the same.
         let are_placeholders =
-            self.field == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
+            self.failure_cause == Cause::DecryptCommand && !values.is_empty() && text.contains('=');
         if values.iter().all(String::is_empty) && !are_placeholders {
             // Compose would take a lone word, such as the `null` of jq, for a name.
             return Err(self.failure("printed no variable as NAME=value", BY_HAND));
@@ -173,7 +173,7 @@ impl EnvPrinter<'_> {
                 let resolution = format!(
                     "put the key on this host, or encrypt the file for this host's key; variables \
                      such as SOPS_AGE_KEY_FILE count only in {} itself, after `env`",
-                    self.field.key()
+                    self.failure_cause.key()
                 );
                 return Err(self.failure("has no key that decrypts the file", &resolution));
             }
@@ -195,14 +195,14 @@ impl EnvPrinter<'_> {
     /// is not mounted into that container. Returns the problem that says so.
     fn unseen_file(&self) -> Option<Problem> {
         let values =
-            self.words.iter().map(|word| word.split_once('=').map_or(&**word, |(_, it)| it));
+            self.argv.iter().map(|word| word.split_once('=').map_or(&**word, |(_, it)| it));
         let mut missing = values.map(Path::new).filter(|it| it.is_absolute() && !it.exists());
         missing.find_map(|file| require_sight(file, Access::Read).err())
     }
 
     /// A failure of the command, with what it did.
     pub fn failure(&self, what: &str, resolution: &str) -> Problem {
-        let message = format!("{} `{}` {what}", self.field.key(), self.real_program());
-        Problem::setup(self.field.clone(), message, format!("{resolution}; {MEANWHILE}"))
+        let message = format!("{} `{}` {what}", self.failure_cause.key(), self.real_program());
+        Problem::setup(self.failure_cause.clone(), message, format!("{resolution}; {MEANWHILE}"))
     }
 }

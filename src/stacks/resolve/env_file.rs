@@ -109,15 +109,15 @@ impl Env {
         }
     }
 
-    /// The value of `DOCKER_DEFAULT_PLATFORM` in this file, or else in the `.env` of a stack's
-    /// `folder`, which is among the `texts`. Compose leaves it out of the model.
+    /// The value of `DOCKER_DEFAULT_PLATFORM` in this file, or else in the `.env` of the stack.
+    /// Compose leaves it out of the model.
     pub(super) fn default_platform(
         &self,
-        folder: &Path,
-        texts: &[(PathBuf, String)],
+        stack_folder: &Path,
+        file_texts: &[(PathBuf, String)],
     ) -> Option<String> {
-        let own = texts.iter().find(|(path, _)| *path == folder.join(".env"));
-        let mut all = assignments(own.map_or("", |(_, text)| text));
+        let dot_env = file_texts.iter().find(|(path, _)| *path == stack_folder.join(".env"));
+        let mut all = assignments(dot_env.map_or("", |(_, text)| text));
         all.extend(assignments(&self.text()));
         let last = all.into_iter().rfind(|it| it.key == "DOCKER_DEFAULT_PLATFORM")?;
         Platform::parse(&last.value).map(|_| last.value)
@@ -192,24 +192,24 @@ fn read_when_stable(
     cancel: &Cancel,
 ) -> Result<Vec<u8>, Problem> {
     let begin = clock.monotonic();
-    // `last` is the content of the latest read, and `since` the time from which it has been the
-    // same.
-    let (mut last, mut since) = (None, begin);
+    let (mut last_content, mut unchanged_since) = (None, begin);
     loop {
         let found = sample();
         let now = clock.monotonic();
         match found {
             // The file existed a moment ago, so a writer is replacing it.
-            Err(cause) if cause.kind() == io::ErrorKind::NotFound && last.is_some() => since = now,
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound && last_content.is_some() => {
+                unchanged_since = now
+            }
             Err(cause) => return Err(unreadable(path, &cause)),
             Ok(Sample { content, changed_ns }) => {
                 let is_old = changed_ns.is_some_and(|changed| !is_just_now(changed, clock));
-                let same = last.as_ref() == Some(&content);
-                if is_old || same && now.saturating_sub(since) >= QUIET {
+                let same = last_content.as_ref() == Some(&content);
+                if is_old || same && now.saturating_sub(unchanged_since) >= QUIET {
                     return Ok(content);
                 }
                 if !same {
-                    (last, since) = (Some(content), now);
+                    (last_content, unchanged_since) = (Some(content), now);
                 }
             }
         }

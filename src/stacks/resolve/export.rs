@@ -86,7 +86,7 @@ pub struct Export {
     is_wide: Cell<bool>,
     trail: Trail,
     filters: Filters,
-    _space: TempDir,
+    _mirror: TempDir,
 }
 
 /// The files that were opened while compose resolved a stack.
@@ -104,15 +104,14 @@ impl Export {
     /// Creates a nearly empty export of `target` below `parent`.
     ///
     /// The export's folder has the same name as the working tree, because compose names a project
-    /// after its folder. It also has the same neighbours, as links. `listing` has the files of the
-    /// target, if the caller has listed them already.
+    /// after its folder. It also has the same neighbours, as links.
     ///
     /// # Errors
     /// The repository is not trusted, git cannot read the commit, or the files cannot be written.
     pub fn make(
         git: &Git<'_>,
         target: &Commit,
-        listing: Option<Arc<Listing>>,
+        known_listing: Option<Arc<Listing>>,
         formerly_tracked: BTreeMap<PathBuf, HostContent>,
         parent: &Path,
         state_dir: &Path,
@@ -122,12 +121,13 @@ impl Export {
             return Err(problem.clone());
         }
         let fail = |cause: io::Error| WriteError::from(cause).into_problem(parent);
-        let listing = listing.map_or_else(|| git::objects::tree::shared(git, &target.tree), Ok)?;
-        let space = TempDir::create_in(parent).map_err(fail)?;
-        let surroundings = Surroundings::make(space.path(), git.top()).map_err(fail)?;
+        let listing =
+            known_listing.map_or_else(|| git::objects::tree::shared(git, &target.tree), Ok)?;
+        let mirror = TempDir::create_in(parent).map_err(fail)?;
+        let surroundings = Surroundings::make(mirror.path(), git.top()).map_err(fail)?;
         let root = surroundings.place(git.top());
         // A link of the commit that leaves the tree is exported as a link to a placeholder.
-        let mut links = Links::new(git.top(), &root, space.path());
+        let mut links = Links::new(git.top(), &root, mirror.path());
         Files::OWN.create_dirs(links.placeholders()).map_err(fail)?;
         let (read, tracked) =
             overlap(|| links.read(git, &listing), || git::objects::tracked::list(git));
@@ -148,7 +148,7 @@ impl Export {
             without_pointers: RefCell::default(),
             is_wide: Cell::new(false),
             trail: Trail::default(),
-            _space: space,
+            _mirror: mirror,
         };
         export.lay_out(Path::new("")).map_err(fail)?;
         // The attributes come first, because they decide which filters convert the other files.

@@ -34,32 +34,36 @@ use crate::sys::sha256::sha256;
 
 /// Returns the footprint of the stack that was just resolved in the `export` of `tree`.
 ///
-/// `mounted` has the paths that the stack's containers mount and that its builds use. These paths
-/// count with everything below them.
+/// The paths that the stack's containers mount and that its builds use count with everything below
+/// them.
 pub fn take(
     git: &Git<'_>,
     export: &Export,
     tree: &str,
     spec: &StackSpec,
-    mounted: &BTreeSet<String>,
+    mount_and_build_paths: &BTreeSet<String>,
 ) -> Footprint {
     let trail = export.trail();
     let footprint = Footprint {
         tree: tree.to_owned(),
         paths: trail.paths(),
         // The empty path stands for the whole tree.
-        whole: if trail.has_all() { [String::new()].into() } else { mounted.clone() },
+        whole: if trail.depends_on_all_paths() {
+            [String::new()].into()
+        } else {
+            mount_and_build_paths.clone()
+        },
         is_filtered: export.is_filtered(),
-        env_names: trail.has_all().then(|| env_names(git, spec)),
+        env_names: trail.depends_on_all_paths().then(|| env_names(git, spec)),
         sha256: String::new(),
     };
     Footprint { sha256: hash(git, &footprint, tree, export.listing()), ..footprint }
 }
 
-/// Hashes what `tree` has at the paths of a `footprint`. `listing` has the entries of that tree.
+/// Hashes what `tree` has at the paths of a `footprint`.
 ///
 /// The hash is stored with the cached model, so the format of the hashed text must not change.
-pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing) -> String {
+pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, tree_listing: &Listing) -> String {
     // Git may convert a file on checkout, and compose reads the converted file. The conversion also
     // depends on `.git/info/attributes` and on the filter programs in git's settings. No commit has
     // those files, so their stamps (size, times and inode) are part of the hash.
@@ -69,7 +73,7 @@ pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing)
     }
     for path in footprint.paths.union(&footprint.whole) {
         let is_whole = footprint.whole.contains(path);
-        let (kind, oid) = match listing.entry(path).map(|entry| (entry.kind, entry.oid)) {
+        let (kind, oid) = match tree_listing.entry(path).map(|entry| (entry.kind, entry.oid)) {
             None if is_whole && path.is_empty() => ("tree", tree),
             None => ("absent", ""),
             // The id of a folder changes with every file below it. It is left out for a folder that
@@ -81,7 +85,7 @@ pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, listing: &Listing)
             Some((EntryKind::Submodule, oid)) => ("submodule", oid),
             Some((EntryKind::LeftOut, oid)) => ("left-out", oid),
         };
-        let submodule = listing.submodule_of(path).unwrap_or_default();
+        let submodule = tree_listing.submodule_of(path).unwrap_or_default();
         text.extend(["\0", path, "\0", kind, oid, "\0", submodule]);
     }
     sha256(&text)

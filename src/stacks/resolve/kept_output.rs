@@ -18,19 +18,19 @@ use crate::sys::disk::path::normal;
 use crate::sys::sha256::sha256;
 use crate::sys::threads::mutex::locked;
 
-/// Returns the kept output if it is still valid. Otherwise calls `ask`, and keeps its output.
+/// Returns the kept output if it is still valid. Otherwise runs the command, and keeps its output.
 pub(super) fn cached_or_run(
     service: &Service,
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
-    ask: impl FnOnce() -> Result<Vec<u8>, Problem>,
+    run_command: impl FnOnce() -> Result<Vec<u8>, Problem>,
 ) -> Result<Vec<u8>, Problem> {
     // Only the daemon has this cache.
     let Some(cache) = clients
         .process_cache()
         .filter(|_| !service.env_check_every.is_zero() && service.may_run_scripts())
     else {
-        return ask();
+        return run_command();
     };
     let (name, commit, now) =
         (service.name.to_string(), resolver.revision.commit.id.clone(), clients.clock.monotonic());
@@ -57,7 +57,7 @@ pub(super) fn cached_or_run(
     let output = match kept.filter(is_valid) {
         Some(kept) => EnvOutput { commit, resolved_with, ..kept },
         None => {
-            let (command, text) = (service.env_command.clone(), ask()?);
+            let (command, text) = (service.env_command.clone(), run_command()?);
             clients.round.asked_for_secrets.borrow_mut().insert(name.clone());
             EnvOutput { command, commit, resolved_with, asked: now, text }
         }

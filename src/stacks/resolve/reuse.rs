@@ -55,13 +55,13 @@ pub fn is_current(
 }
 
 /// Returns the hashes of the footprints that were taken in other trees and are unchanged in the
-/// resolver's commit. If the caller holds the lock of the `repository`, the hashes are stored, so
-/// that later passes need not list the tree.
-pub fn unchanged(resolver: &Resolver<'_>, repository: Option<&Lock>) -> Arc<BTreeSet<String>> {
+/// resolver's commit. If the caller holds the repository lock, the hashes are stored, so that later
+/// passes need not list the tree.
+pub fn unchanged(resolver: &Resolver<'_>, repository_lock: Option<&Lock>) -> Arc<BTreeSet<String>> {
     Arc::clone(resolver.memory.unchanged.get_or_init(|| {
         let state = StateDir::at(&resolver.state_dir);
         let known = footprint::load_unchanged(&state, &resolver.revision.commit.tree);
-        let found = known.map_or_else(|| compare_all(resolver, &state, repository), Ok);
+        let found = known.map_or_else(|| compare_all(resolver, &state, repository_lock), Ok);
         let found = found.inspect_err(|problem| log::debug!("{problem}"));
         Arc::new(found.map(|unchanged| unchanged.footprints).unwrap_or_default())
     }))
@@ -71,7 +71,7 @@ pub fn unchanged(resolver: &Resolver<'_>, repository: Option<&Lock>) -> Arc<BTre
 fn compare_all(
     resolver: &Resolver<'_>,
     state: &StateDir,
-    repository: Option<&Lock>,
+    repository_lock: Option<&Lock>,
 ) -> Result<Unchanged, Problem> {
     let (git, tree) = (resolver.git, &resolver.revision.commit.tree);
     if let Some(problem) = git.distrust() {
@@ -90,7 +90,7 @@ fn compare_all(
             }
         }
     }
-    if let Some(lock) = repository
+    if let Some(lock) = repository_lock
         && let Err(problem) = footprint::save_unchanged(state, lock, &unchanged)
     {
         log::debug!("{problem}");

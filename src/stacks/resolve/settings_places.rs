@@ -8,11 +8,11 @@ use crate::config::stack_settings::KEY;
 use crate::state::record::settings::SettingsPlaces;
 use crate::text::yaml::{Scalar, Yaml, lines};
 
-/// Searches files, given by name and text. `is_own` is true for the stack's own compose files, and
-/// false for those that they include or extend. Blocks without effect are listed as `dropped`.
+/// Searches files, given by name and text. Only the stack's own compose files count, not those that
+/// they include or extend. Blocks without effect are listed as `dropped`.
 pub fn find(
     files: impl Iterator<Item = (String, String)>,
-    is_own: impl Fn(&str) -> bool,
+    is_stack_file: impl Fn(&str) -> bool,
 ) -> Option<SettingsPlaces> {
     let mut places = SettingsPlaces::default();
     for (file, text) in files {
@@ -23,19 +23,19 @@ pub fn find(
         }
         let (yaml, mut last_block) = (Yaml::read(&text), None);
         // Each scalar comes with the `keys` that lead to it. `x-renew` may be one of those, or an
-        // item of `labels`. A block has many scalars, and is noted only at the first (`is_new`).
+        // item of `labels`. A block has many scalars, and is noted only at the first.
         for Scalar { keys, value, line } in yaml.scalars() {
             let label = Some(value).filter(|_| keys.last().is_some_and(|key| key == "labels"));
-            let Some(depth) = keys.iter().chain(label).position(|key| is_meant(key)) else {
+            let Some(depth) = keys.iter().chain(label).position(|key| is_renew_key(key)) else {
                 continue;
             };
-            let is_new = last_block.replace(keys.get(..=depth)) != Some(keys.get(..=depth));
-            if keys[0] == KEY && is_own(&file) {
-                places.blocks.extend(is_new.then(|| (file.clone(), *line)));
+            let begins_block = last_block.replace(keys.get(..=depth)) != Some(keys.get(..=depth));
+            if keys[0] == KEY && is_stack_file(&file) {
+                places.blocks.extend(begins_block.then(|| (file.clone(), *line)));
                 for length in 1..=keys.len() {
                     places.lines.entry(keys[..length].join(".")).or_insert(*line);
                 }
-            } else if is_new {
+            } else if begins_block {
                 places.dropped.insert((file.clone(), *line));
             }
         }
@@ -44,7 +44,7 @@ pub fn find(
 }
 
 /// Returns true for `x-renew` in any case, also as the start of a label such as `x-renew.a=b`.
-fn is_meant(key: &str) -> bool {
+fn is_renew_key(key: &str) -> bool {
     key.split(['.', '=']).next().is_some_and(|first| first.eq_ignore_ascii_case(KEY))
 }
 

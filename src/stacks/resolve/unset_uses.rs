@@ -40,17 +40,16 @@ pub(super) struct UnsetSearch<'a> {
 }
 
 impl UnsetSearch<'_> {
-    /// Lists the unset variables of each compose service. `labels` maps the name of every unset
-    /// variable to its wording in messages. A variable that cannot be traced counts as a part of
-    /// every compose service.
+    /// Lists the unset variables of each compose service. A variable that cannot be traced counts
+    /// as a part of every compose service.
     ///
     /// # Errors
     /// Fails if renew is asked to stop.
     pub fn uses(
         &self,
-        labels: &BTreeMap<String, String>,
+        labels_by_variable: &BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, Vec<UnsetVariable>>, Problem> {
-        let mut uses = self.trace(labels.keys().map(String::as_str).collect())?;
+        let mut uses = self.trace(labels_by_variable.keys().map(String::as_str).collect())?;
         self.drop_blank_defaults(&mut uses);
         // A variable is vital if its name suggests a secret, or if it is part of a mount path, a
         // password or a secret.
@@ -59,7 +58,7 @@ impl UnsetSearch<'_> {
             for (name, places) in variables {
                 found.entry(service.clone()).or_default().push(UnsetVariable {
                     id: sha256(name),
-                    label: labels[name].clone(),
+                    label: labels_by_variable[name].clone(),
                     is_vital: crate::secrets::names_secret(name)
                         || places.iter().any(|place| place.is_vital),
                     places: places.into_iter().map(|place| place.pointer).collect(),
@@ -92,10 +91,11 @@ impl UnsetSearch<'_> {
         Ok(uses)
     }
 
-    /// Adds to `uses` the places at which `other`, the model with the stand-ins, has one of them.
-    fn compare<'n>(&self, other: Model<'_>, stand_ins: &StandIns<'n>, uses: &mut Uses<'n>) {
+    /// Adds to `uses` the places at which `filled_model` has one of the stand-ins.
+    fn compare<'n>(&self, filled_model: Model<'_>, stand_ins: &StandIns<'n>, uses: &mut Uses<'n>) {
         for (service, _) in self.model.services() {
-            let [blank, filled] = [self.model, other].map(|it| values::of_service(it, service));
+            let [blank, filled] =
+                [self.model, filled_model].map(|it| values::of_service(it, service));
             for (name, place) in places::find(&blank, &filled, stand_ins) {
                 uses.entry(service.clone()).or_default().entry(name).or_default().push(place);
             }

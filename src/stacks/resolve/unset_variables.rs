@@ -12,12 +12,15 @@ use crate::maps::IntoMap;
 use crate::problem::foreign::compose::unset_variable;
 
 /// Maps the variables that compose left blank to the words for them: their name, or a file and
-/// line. `texts` are the files that compose may have read.
-pub fn unset_variables(warnings: &str, texts: &[(PathBuf, String)]) -> BTreeMap<String, String> {
+/// line.
+pub fn unset_variables(
+    warnings: &str,
+    input_texts: &[(PathBuf, String)],
+) -> BTreeMap<String, String> {
     let named = warnings.lines().filter_map(unset_variable).map(|name| (name, None));
     let mut labels: BTreeMap<&str, Option<String>> = named.into_map();
     let (compose_files, env_files): (Vec<_>, Vec<_>) =
-        texts.iter().partition(|(_, text)| is_compose_file(text));
+        input_texts.iter().partition(|(_, text)| is_compose_file(text));
     // A name that a compose file spells out is no secret. Any other gets the first line of an env
     // file that uses it, and keeps its name only if there is none.
     for name in compose_files.iter().flat_map(|(_, text)| references(text)) {

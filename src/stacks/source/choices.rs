@@ -74,11 +74,11 @@ impl Choices<'_> {
             let Some(folder) = self.config.folder(path) else { continue };
             let list = lists.get(path).cloned().unwrap_or_default();
             let has = |name: &str| target.has_file(&self.git.base().join(file_in(path, name)));
-            // `in_git` says which of the files that compose looks for (`sought`) the target has.
+            // Find out which of the files that compose looks for the target has.
             let mut in_git = folder.in_git(list, &has);
             // An override that the target has deleted is still on disk until the checkout. Note it
-            // as `leaving`, so that it is not taken for an untracked file of the host. `has_say` is
-            // true if the file exists and, for an `.env`, sets `COMPOSE_FILE`.
+            // as `leaving`, so that it is not taken for an untracked file of the host. It matters
+            // only if it exists and, for an `.env`, sets `COMPOSE_FILE`.
             for name in folder.sought(&in_git.compose_file).difference(&in_git.names) {
                 let file = folder.place(name);
                 if folder.has_say(name)
@@ -192,20 +192,20 @@ impl Choices<'_> {
     /// Returns the `COMPOSE_FILE` lists that stacks have been running without, because an older
     /// renew ignored that variable. They come from the tree of that renew's last pass, since the
     /// first pass after an upgrade may bring a commit that changes a list. If that tree is unknown,
-    /// the `present` lists are returned.
-    fn ignored_lists(&self, present: &Lists) -> Result<Lists, Problem> {
-        if present.is_empty() || !self.old.predates_choices() {
-            return Ok(present.clone());
+    /// the current lists are returned.
+    fn ignored_lists(&self, current_lists: &Lists) -> Result<Lists, Problem> {
+        if current_lists.is_empty() || !self.old.predates_choices() {
+            return Ok(current_lists.clone());
         }
         let listing = match git::objects::tree::list(self.git, &self.old.tree) {
             Ok(listing) => listing,
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             // The earlier tree may be gone for good, as after a new clone.
-            Err(_) => return Ok(present.clone()),
+            Err(_) => return Ok(current_lists.clone()),
         };
         let links = self.git.links(&listing)?;
         let tree = ListedTree { id: &self.old.tree, listing: &listing, links };
-        self.lists(&tree, &present.keys().cloned().collect())
+        self.lists(&tree, &current_lists.keys().cloned().collect())
     }
 }
 
@@ -282,12 +282,12 @@ fn is_plain(in_git: &InGit) -> bool {
 ///
 /// If none is stored, the stack may have run all the same: under an older renew, as an entry
 /// written out in renew.json, or before the catalogue was lost. A choice is then made up that keeps
-/// the files which the stack had. `ignored` is the `COMPOSE_FILE` that it has run without.
+/// the files which the stack had.
 fn earlier_choice(
     config: &Config,
     old: &Catalogue,
     folder: Folder<'_>,
-    ignored: Vec<String>,
+    ignored_compose_file: Vec<String>,
 ) -> Choice {
     if let Some(stored) = old.choices.get(folder.path) {
         return stored.clone();
@@ -304,23 +304,23 @@ fn earlier_choice(
         && files.iter().any(|name| !name.starts_with("../"))
     {
         let stamps = stamps_of(folder, &files, &model.untracked);
-        return Choice { stamps, ..Choice::regardless_of(ignored, files) };
+        return Choice { stamps, ..Choice::regardless_of(ignored_compose_file, files) };
     }
     // The catalogue of an older renew has no choices, but lists the files of each folder.
     if old.predates_choices() {
         let files = old.folders.get(folder.path).map(|it| it.files.clone());
-        return Choice::regardless_of(ignored, files.unwrap_or_default());
+        return Choice::regardless_of(ignored_compose_file, files.unwrap_or_default());
     }
     Choice::default()
 }
 
 /// Returns the stamps (file metadata by which a later edit is noticed) of the untracked overrides
-/// and `.env` that gave a stack its compose `files`. `untracked` lists all files outside git that
-/// compose has read or looked for, with their stamps at that time.
+/// and `.env` that gave a stack its compose `files`. They are the stamps of the time when compose
+/// read the files.
 fn stamps_of(
     folder: Folder<'_>,
     files: &[String],
-    untracked: &[(PathBuf, Stamp)],
+    untracked_inputs: &[(PathBuf, Stamp)],
 ) -> BTreeMap<String, Stamp> {
     let mut names = Vec::from_iter(files.iter().map(String::as_str));
     // Files that compose would not pick by itself have come from a `COMPOSE_FILE` in `.env`.
@@ -328,7 +328,7 @@ fn stamps_of(
         names.push(ENV);
     }
     let mut stamps = BTreeMap::new();
-    for (path, stamp) in untracked.iter().filter(|(_, stamp)| *stamp != Stamp::Absent) {
+    for (path, stamp) in untracked_inputs.iter().filter(|(_, stamp)| *stamp != Stamp::Absent) {
         if let Some(&name) = names.iter().find(|name| real(&folder.place(name)) == real(path)) {
             stamps.insert(name.to_owned(), stamp.clone());
         }

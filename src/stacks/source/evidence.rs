@@ -30,8 +30,8 @@ pub(super) struct EngineEvidence<'a> {
 
 struct Answers {
     containers: Vec<Container>,
-    /// The real paths of all writable mounts, with the names of their containers.
-    written: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The names of the containers, by the real path of each writable mount.
+    writers_by_path: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
 impl<'a> EngineEvidence<'a> {
@@ -70,26 +70,27 @@ impl<'a> EngineEvidence<'a> {
 
 impl Evidence for EngineEvidence<'_> {
     /// Returns the time at which the newest containers of the stack in `folder` were created, if
-    /// `fit` accepts the list of compose files that they were made with. `directory` is the stack's
-    /// project directory.
+    /// `accepts_files` passes the list of compose files that they were made with.
     fn made_at(
         &self,
         folder: &str,
-        directory: &Path,
-        fit: &dyn Fn(&[PathBuf]) -> bool,
+        project_dir: &Path,
+        accepts_files: &dyn Fn(&[PathBuf]) -> bool,
     ) -> Option<DateTime<Utc>> {
         let projects = self.projects(folder);
-        let directory = real(directory);
+        let project_dir = real(project_dir);
         // Find the stack's containers, without those of `compose run` and of hooks.
         let mut own = Vec::from_iter(&self.answers()?.containers);
         own.retain(|it| it.is_of_a_service());
         own.retain(|it| projects.is_empty() || projects.contains(&it.project));
-        own.retain(|it| it.working_dir.iter().any(|dir| real(Path::new(dir)) == directory));
+        own.retain(|it| it.working_dir.iter().any(|dir| real(Path::new(dir)) == project_dir));
         // Compose labels only the containers that it creates, so only the newest show the files of
         // its last call.
         let newest = own.iter().filter_map(|it| it.created).max()?;
         for container in own.iter().filter(|it| it.created == Some(newest)) {
-            if fit(&Vec::from_iter(container.compose_files().iter().map(|file| real(file)))) {
+            if accepts_files(&Vec::from_iter(
+                container.compose_files().iter().map(|file| real(file)),
+            )) {
                 return Some(newest);
             }
         }
@@ -99,16 +100,16 @@ impl Evidence for EngineEvidence<'_> {
     /// Returns the names of the containers that can write `file`, or `None` if the engine cannot
     /// tell.
     fn writers(&self, file: &Path) -> Option<BTreeSet<String>> {
-        let written = &self.answers()?.written;
+        let writers_by_path = &self.answers()?.writers_by_path;
         // Whoever can write a folder on the way can replace a link in it.
-        let mut writers = written.get(Path::new("/")).cloned().unwrap_or_default();
+        let mut writers = writers_by_path.get(Path::new("/")).cloned().unwrap_or_default();
         let end = follow_links(file, |step| {
-            writers.extend(written.get(step).into_iter().flatten().cloned());
+            writers.extend(writers_by_path.get(step).into_iter().flatten().cloned());
             step.read_link().ok()
         });
         // A chain of links that cannot be followed to its end may lead into any mount.
         if end.is_none() {
-            writers.extend(written.values().flatten().cloned());
+            writers.extend(writers_by_path.values().flatten().cloned());
         }
         Some(writers)
     }
@@ -118,7 +119,7 @@ impl Evidence for EngineEvidence<'_> {
 fn ask(engine: &Engine) -> Result<Answers, Problem> {
     let containers = engine.every_container()?;
     let bound = engine.bound_paths()?;
-    let mut written: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
+    let mut writers_by_path: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
     // renew's own container does not count: with the engine's socket it controls the host anyway.
     for container in containers.iter().filter(|it| !it.is_renew()) {
         for mount in &container.mounts {
@@ -126,9 +127,9 @@ fn ask(engine: &Engine) -> Result<Answers, Problem> {
             // written.
             let source = bound.get(&mount.name).map_or(Path::new(&mount.source), PathBuf::as_path);
             if mount.writable && source.is_absolute() {
-                written.entry(real(source)).or_default().insert(container.name.clone());
+                writers_by_path.entry(real(source)).or_default().insert(container.name.clone());
             }
         }
     }
-    Ok(Answers { containers, written })
+    Ok(Answers { containers, writers_by_path })
 }

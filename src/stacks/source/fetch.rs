@@ -75,7 +75,7 @@ pub fn await_answer(clients: &Clients<'_>, config: &Config, git: &Git<'_>) -> Re
     Ok(())
 }
 
-/// Fetches the branch, unless the remote still has it at `known`, the commit of the last fetch.
+/// Fetches the branch, unless the remote still has it at the commit of the last fetch.
 ///
 /// From here on the pass counts as [`Freshness::Own`], which allows it to change containers, unless
 /// it relies on a request that began before the pass. A pass that only heals after an event of the
@@ -85,7 +85,7 @@ pub fn fetch(
     repo: &Repo,
     repository: &Repository<'_>,
     lock: &Lock,
-    known: Option<&Commit>,
+    last_fetched: Option<&Commit>,
 ) -> Fetched {
     let (Repo { remote, branch, .. }, began) = (repo, clients.clock.monotonic());
     clients.awaits_download.set(false);
@@ -102,7 +102,7 @@ pub fn fetch(
     let (answer, freshness) = usable_answer(clients, repo).unzip();
     clients.round.freshness.set(freshness.unwrap_or(Freshness::Own));
     let download = |git: &Git<'_>, tip: &str| {
-        if known.is_some_and(|known| known.id == tip) {
+        if last_fetched.is_some_and(|commit| commit.id == tip) {
             // Whatever became of an earlier download, its commit is here or withdrawn.
             clients.download.take();
             return Ok(FetchOutcome::Unchanged);
@@ -111,7 +111,9 @@ pub fn fetch(
     };
     let outcome = match answer {
         // The shared answer names a new commit.
-        Some(RemoteAnswer { tip: Ok(tip), .. }) if known.is_none_or(|known| known.id != tip) => {
+        Some(RemoteAnswer { tip: Ok(tip), .. })
+            if last_fetched.is_none_or(|commit| commit.id != tip) =>
+        {
             repository.with_repair(lock, |git| download(git, &tip))
         }
         // The shared answer is the known commit or a failure, so nothing is downloaded.

@@ -109,9 +109,8 @@ impl Folders<'_> {
         // makes of the old folders.
         let old = stored.map(|old| Catalogue { members: config.matches(&old).members, ..old });
         let old = old.or_else(|| self.before_renew());
-        // `since` dates the folders that this target brings. Without an earlier catalogue, no
-        // folder counts as new.
-        let since = old.is_some().then(|| self.clients.clock.now());
+        // Without an earlier catalogue, no folder counts as new.
+        let new_folders_since = old.is_some().then(|| self.clients.clock.now());
         let old = old.unwrap_or_default();
         let evidence = &EngineEvidence::new(self.clients, config);
         let differences = choice.differences.as_deref().map(Vec::as_slice);
@@ -143,7 +142,7 @@ impl Folders<'_> {
         for (folder, stack) in &mut catalogue.folders {
             match before.get(folder) {
                 Some(known) => (stack.since, stack.moved) = (known.since, known.moved.clone()),
-                None => stack.since = since,
+                None => stack.since = new_folders_since,
             }
             // If the former folder holds a stack again, that is another stack: forget the rename.
             stack.moved.take_if(|moved| present.contains(&moved.folder));
@@ -222,13 +221,12 @@ impl Folders<'_> {
             .map(|(folder, _)| Path::new(folder))
             .collect();
         let mut folders = BTreeMap::new();
-        // `path` may lead through a symbolic link, and `place` is the folder that really has the
-        // files.
-        for (path, place) in tree.ways_to(&found) {
+        // The path may lead through a symbolic link.
+        for (path, real_folder) in tree.ways_to(&found) {
             let Some(folder) = self.below_dir(&path).filter(|folder| !folder.is_empty()) else {
                 continue;
             };
-            let kind = |name: &str| kind_of(listing, &place.join(name));
+            let kind = |name: &str| kind_of(listing, &real_folder.join(name));
             let files = self.config.files_of(&folder, |name| {
                 kind(name).is_some_and(|it| !matches!(it, EntryKind::Folder | EntryKind::Submodule))
             });
@@ -346,9 +344,8 @@ impl Folders<'_> {
         Ok(moves)
     }
 
-    /// Describes a vanished member as the earlier place of a renamed stack. `record` is the state
-    /// file of its service. If `had_data` is set in the result, the new service takes over that
-    /// state.
+    /// Describes a vanished member as the earlier place of a renamed stack. If `had_data` is set in
+    /// the result, the new service takes over that state.
     fn origin(&self, member: &Member, record: Option<&Record>) -> Option<Moved> {
         // After two renames without a run in between, the record still names the first place.
         let earlier = member.continues().map(Moved::recorded_file);

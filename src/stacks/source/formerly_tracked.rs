@@ -53,9 +53,7 @@ impl FormerlyTracked {
         FormerlyTracked { leaving: paths.iter().filter(is_left_out).cloned().collect(), paths }
     }
 
-    /// Returns the stored files, plus those that `target` untracks. `accepted` is the last commit
-    /// that could be deployed, and `differences` are the paths in which the tree differs from
-    /// `target`.
+    /// Returns the stored files, plus those that `target` untracks.
     ///
     /// # Errors
     /// When git fails.
@@ -64,19 +62,20 @@ impl FormerlyTracked {
         state: &StateDir,
         git: &Git<'_>,
         target: &Commit,
-        accepted: Option<&Commit>,
-        differences: &[Move],
+        last_accepted: Option<&Commit>,
+        tree_differences: &[Move],
     ) -> Result<FormerlyTracked, Problem> {
         let mut formerly_tracked = FormerlyTracked::stored(state);
         // Files that are gone from the disk are forgotten only when a new commit arrives, since a
         // pass with nothing to do must write nothing.
-        if accepted != Some(target) {
-            let moving: BTreeSet<&String> = differences.iter().map(|change| &change.path).collect();
+        if last_accepted != Some(target) {
+            let moving: BTreeSet<&String> =
+                tree_differences.iter().map(|change| &change.path).collect();
             formerly_tracked
                 .paths
                 .retain(|path| moving.contains(path) || untracking::may_be_file(git, path));
         }
-        let mut files = untracking::removed_and_ignored(git, target, differences)?;
+        let mut files = untracking::removed_and_ignored(git, target, tree_differences)?;
         if files.is_empty() {
             return Ok(formerly_tracked);
         }
@@ -86,7 +85,7 @@ impl FormerlyTracked {
             untracking::retain_committed(
                 git,
                 &mut files,
-                &[&target.id, &accepted.unwrap_or(target).id],
+                &[&target.id, &last_accepted.unwrap_or(target).id],
             )?;
         }
         let inputs = compose_inputs(config, state);

@@ -35,26 +35,24 @@ use crate::sys::disk::fs::real;
 pub struct Ownership {
     /// For each service, the paths that compose reads or containers mount for it. A folder includes
     /// everything below it.
-    used: BTreeMap<String, BTreeSet<String>>,
+    used_paths: BTreeMap<String, BTreeSet<String>>,
     /// For each compose service, the services whose current release (the deployed version) has it,
     /// in the order of the configuration.
-    recorded: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    release_owners: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// For each compose service, the services that have begun to change it and have not yet
     /// verified that change.
-    begun: Arc<BTreeMap<ServiceKey, Vec<String>>>,
-    /// For each orphan, the services that had it. An orphan is a compose service that git no longer
-    /// declares and that still has containers.
-    left: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    attempt_owners: Arc<BTreeMap<ServiceKey, Vec<String>>>,
+    /// An orphan is a compose service that git no longer declares and that still has containers.
+    orphan_owners: Arc<BTreeMap<ServiceKey, Vec<String>>>,
     /// For each service, the names of the containers whose namespaces or volumes it shares. With
     /// `network_mode: container:vpn`, the container `vpn` is such a *parent*.
     parents: Arc<BTreeMap<String, BTreeSet<String>>>,
-    /// For each service, the mounted files whose new content was part of a change that failed.
-    failed: Arc<BTreeMap<String, Vec<FailedFile>>>,
-    /// The configuration file. It always follows the branch, so that a push can fix a broken one.
-    config: Option<PathBuf>,
-    /// The paths that are mounted by containers of services which were removed from the
-    /// configuration. Such a path is checked out only if a configured service uses it too.
-    kept: BTreeSet<String>,
+    failed_files: Arc<BTreeMap<String, Vec<FailedFile>>>,
+    /// This file always follows the branch, so that a push can fix a broken one.
+    config_file: Option<PathBuf>,
+    /// A path that the containers of a removed service mount is checked out only if a configured
+    /// service uses it too.
+    removed_service_mounts: BTreeSet<String>,
     /// The paths that containers can write.
     writable: Arc<WritableMounts>,
 }
@@ -88,7 +86,6 @@ pub fn failed_files(service: &str, record: &Record) -> Vec<FailedFile> {
         // was not deployed again after all (`holds`).
         let own_failure = failure.filter(|it| it.is_culprit() && it.until.is_none() && it.holds());
         let Some(failure) = own_failure else { continue };
-        // `files` maps each mounted path to the git object id of its content.
         for (path, oid) in &failure.target.files {
             if good.files.get(path).is_some_and(|good| good != oid) {
                 files.push(FailedFile {
@@ -118,10 +115,11 @@ impl Ownership {
         state: &StateDir,
         choice: &TargetChoice,
     ) -> Ownership {
-        let mut all = Ownership { config: config_path(config, git), ..Ownership::default() };
+        let mut all = Ownership { config_file: config_path(config, git), ..Ownership::default() };
         // Services that were removed from renew.json may still have containers, whose files must
         // not change. `left_running` lists those that an earlier pass has noted.
-        all.kept.extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
+        all.removed_service_mounts
+            .extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
         // Find further removed services by comparing the configuration with the stored list of
         // service names. A service that goes on under a new name (its heir) is not among them.
         let former = known_services::former_with_heirs(
@@ -135,7 +133,8 @@ impl Ownership {
         for name in former.removed.iter().filter(|name| config.service(name).is_none()) {
             let record = state.record(name).unwrap_or_default();
             writable.add_recorded(name, &record, git.top());
-            all.kept.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+            all.removed_service_mounts
+                .extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
         }
         // Now add the configured services that are meant for this host.
         let mut hand_started = HandStarted::new(clients, git.top());
@@ -164,19 +163,28 @@ impl Ownership {
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.recorded).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut all.release_owners)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
             for (project, past) in left {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.left).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut all.orphan_owners)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
             for (project, services) in attempts {
                 for compose_service in services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.begun).entry(key).or_default().push(name.to_owned());
+                    Arc::make_mut(&mut all.attempt_owners)
+                        .entry(key)
+                        .or_default()
+                        .push(name.to_owned());
                 }
             }
         }
@@ -216,20 +224,17 @@ impl Ownership {
     /// services use, including removed services, and has everything else.
     #[must_use]
     pub fn narrowed_to(&self, service: &str) -> Ownership {
-        let used = [(service.to_owned(), self.paths(service))].into_map();
-        let (recorded, failed) = (Arc::clone(&self.recorded), Arc::clone(&self.failed));
-        let (begun, config) = (Arc::clone(&self.begun), self.config.clone());
-        let (parents, writable) = (Arc::clone(&self.parents), self.writable());
+        let used_paths = [(service.to_owned(), self.paths(service))].into_map();
         Ownership {
-            used,
-            recorded,
-            begun,
-            left: Arc::clone(&self.left),
-            parents,
-            failed,
-            config,
-            kept: BTreeSet::new(),
-            writable,
+            used_paths,
+            release_owners: Arc::clone(&self.release_owners),
+            attempt_owners: Arc::clone(&self.attempt_owners),
+            orphan_owners: Arc::clone(&self.orphan_owners),
+            parents: Arc::clone(&self.parents),
+            failed_files: Arc::clone(&self.failed_files),
+            config_file: self.config_file.clone(),
+            removed_service_mounts: BTreeSet::new(),
+            writable: self.writable(),
         }
     }
 
@@ -238,12 +243,12 @@ impl Ownership {
         Arc::clone(&self.writable)
     }
 
-    /// Notes that a service can write at `sources`, the host paths of its writable mounts. Those
-    /// that are not inside the working tree at `top` are ignored.
-    pub fn add_writable(&mut self, service: &str, sources: Vec<PathBuf>, top: &Path) {
+    /// Notes that a service can write at the sources of its writable mounts. Those that are not
+    /// inside the working tree at `top` are ignored.
+    pub fn add_writable(&mut self, service: &str, mount_sources: Vec<PathBuf>, top: &Path) {
         // Several runs share the list, so `make_mut` copies it. Call that only for a new entry,
         // which a service without changes never has.
-        for source in sources {
+        for source in mount_sources {
             let path = inside(&source.to_string_lossy(), top);
             if path.is_some_and(|path| !self.writable.writers(&path).contains(service)) {
                 Arc::make_mut(&mut self.writable).add(service, [source], top);
@@ -278,22 +283,28 @@ impl Ownership {
 
     /// Lists the files that were part of a failed change of any service other than this one.
     pub fn failed_for_others(&self, service: &str) -> Vec<FailedFile> {
-        self.failed.values().flatten().filter(|file| file.service != service).cloned().collect()
+        self.failed_files
+            .values()
+            .flatten()
+            .filter(|file| file.service != service)
+            .cloned()
+            .collect()
     }
 
     /// Returns true if a service has failed with a change of this path.
     pub fn has_failed_with(&self, service: &str, path: &str) -> bool {
-        let files = self.failed.get(service).into_iter().flatten();
+        let files = self.failed_files.get(service).into_iter().flatten();
         overlaps(&files.map(|file| file.path.clone()).collect(), path)
     }
 
     /// Replaces the failed files of a service, and returns the other services that this affects:
     /// those that use a file of the old or the new list. If the list is unchanged, that is none.
     pub fn set_failed(&mut self, service: &str, files: Vec<FailedFile>) -> BTreeSet<String> {
-        let before = Arc::make_mut(&mut self.failed).insert(service.to_owned(), files.clone());
+        let before =
+            Arc::make_mut(&mut self.failed_files).insert(service.to_owned(), files.clone());
         let (before, mut affected) = (before.unwrap_or_default(), BTreeSet::new());
         for file in before.iter().chain(&files).filter(|_| before != files) {
-            let users = self.used.iter().filter(|(_, used)| overlaps(used, &file.path));
+            let users = self.used_paths.iter().filter(|(_, used)| overlaps(used, &file.path));
             affected.extend(users.map(|(name, _)| name.clone()).filter(|name| name != service));
         }
         affected
@@ -301,30 +312,31 @@ impl Ownership {
 
     /// The services whose current release has a compose service, in the order of the configuration.
     pub fn recorded_owners(&self, compose_service: &ServiceKey) -> &[String] {
-        self.recorded.get(compose_service).map_or(&[], Vec::as_slice)
+        self.release_owners.get(compose_service).map_or(&[], Vec::as_slice)
     }
 
     /// The services that own the containers of a compose service. These are the services whose
     /// current release has it. If there are none, they are those that are deploying it for the
     /// first time, or else those that had it before it became an orphan.
     pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
-        let owners = self.recorded.get(compose_service).or(self.begun.get(compose_service));
-        owners.or(self.left.get(compose_service)).map_or(&[], Vec::as_slice)
+        let owners =
+            self.release_owners.get(compose_service).or(self.attempt_owners.get(compose_service));
+        owners.or(self.orphan_owners.get(compose_service)).map_or(&[], Vec::as_slice)
     }
 
     /// Adds the paths that a service uses, for example those of its stacks in the new commit.
     pub fn add(&mut self, service: &str, paths: BTreeSet<String>) {
-        self.used.entry(service.to_owned()).or_default().extend(paths);
+        self.used_paths.entry(service.to_owned()).or_default().extend(paths);
     }
 
     /// Returns all paths that a service uses.
     pub fn paths(&self, service: &str) -> BTreeSet<String> {
-        self.used.get(service).cloned().unwrap_or_default()
+        self.used_paths.get(service).cloned().unwrap_or_default()
     }
 
     /// Returns true if a service uses a path.
     pub fn uses(&self, service: &str, path: &str) -> bool {
-        self.used.get(service).is_some_and(|used| covers(used, path))
+        self.used_paths.get(service).is_some_and(|used| covers(used, path))
     }
 
     /// Returns true if a changed path may be checked out at once, without waiting for the run of a
@@ -332,13 +344,18 @@ impl Ownership {
     /// even a removed one.
     pub fn is_free(&self, change: &Move) -> bool {
         let path = &change.path;
-        self.config.as_deref() == Some(Path::new(path))
-            || !self.used.values().chain([&self.kept]).any(|used| covers(used, path))
+        self.config_file.as_deref() == Some(Path::new(path))
+            || !self
+                .used_paths
+                .values()
+                .chain([&self.removed_service_mounts])
+                .any(|used| covers(used, path))
     }
 
     /// The other services that use a path.
     pub fn others(&self, service: &str, path: &str) -> Vec<&str> {
-        let users = self.used.iter().filter(|(name, used)| *name != service && covers(used, path));
+        let users =
+            self.used_paths.iter().filter(|(name, used)| *name != service && covers(used, path));
         users.map(|(name, _)| name.as_str()).collect()
     }
 }
@@ -350,18 +367,18 @@ pub fn covers(used: &BTreeSet<String>, path: &str) -> bool {
         || Path::new(path).ancestors().any(|part| used.contains(part.to_string_lossy().as_ref()))
 }
 
-/// Returns true if the changed path `change` affects any path in `used`: it is one of them, lies
-/// below one, or lies above one. The last case is for submodules, which git lists as one change: a
-/// change of `lib` affects a service that mounts `lib/nginx.conf`.
-pub fn overlaps(used: &BTreeSet<String>, change: &str) -> bool {
-    covers(used, change) || used.iter().any(|path| Path::new(path).starts_with(change))
+/// Returns true if `changed_path` affects any path in `used`: it is one of them, lies below one, or
+/// lies above one. The last case is for submodules, which git lists as one change: a change of
+/// `lib` affects a service that mounts `lib/nginx.conf`.
+pub fn overlaps(used: &BTreeSet<String>, changed_path: &str) -> bool {
+    covers(used, changed_path) || used.iter().any(|path| Path::new(path).starts_with(changed_path))
 }
 
-/// The folders of a service's compose files. `base` is the path of `repo.dir` in the working tree.
-fn folders(service: &Service, base: &Path) -> BTreeSet<String> {
+/// The folders of a service's compose files.
+fn folders(service: &Service, relative_repo_dir: &Path) -> BTreeSet<String> {
     let mut folders = BTreeSet::new();
     for file in service.stacks.iter().flatten() {
-        let file = base.join(file);
+        let file = relative_repo_dir.join(file);
         folders.insert(file.parent().unwrap_or(Path::new("")).to_string_lossy().into_owned());
     }
     folders

@@ -50,7 +50,7 @@ pub fn preview_branch<'a>(
         .transpose()
 }
 
-/// Returns the commit to work towards. `tip` is the commit of the remote branch, or else HEAD.
+/// Returns the commit to work towards.
 ///
 /// A push remains the target until the branch moves to a commit that the push does not contain.
 ///
@@ -60,31 +60,36 @@ pub fn wanted(
     config: &Config,
     git: &Git<'_>,
     position: &TreePosition,
-    tip: Commit,
+    branch_or_head: Commit,
     push: Option<&PushedCommit>,
 ) -> Result<Commit, Problem> {
-    // `tip` stands for a remote branch if one was fetched before (`upstream`), or if it is not just
-    // HEAD, as when a plan has previewed the branch.
+    // There is a remote branch if one was fetched before, or if the given commit is not just HEAD,
+    // as when a plan has previewed the branch.
     let has_branch = config.push.follow != Some(PushFollow::Push)
-        && (position.upstream.is_some() || tip != position.head);
+        && (position.upstream.is_some() || branch_or_head != position.head);
     // Ignore the push if the host follows only the branch, or if the pushed commit is gone because
     // the repository was cloned anew.
     let push = match push.filter(|_| config.push.follow != Some(PushFollow::Branch)) {
         Some(push) if push.commit == position.head.id || git.commit(&push.commit)?.is_some() => {
             push
         }
-        Some(_) | None => return Ok(if has_branch { tip } else { position.head.clone() }),
+        Some(_) | None => {
+            return Ok(if has_branch { branch_or_head } else { position.head.clone() });
+        }
     };
     // The push stays the target if there is no branch, if the branch is still where it was at the
     // time of the push (`base`), or if the push contains all of the branch.
     let remains = !has_branch
-        || push.base.as_ref() == Some(&tip.id)
-        || git::fast_forward::is_ancestor(git, &tip.id, &push.commit)?;
-    Ok(if remains { Commit { id: push.commit.clone(), tree: push.tree.clone() } } else { tip })
+        || push.base.as_ref() == Some(&branch_or_head.id)
+        || git::fast_forward::is_ancestor(git, &branch_or_head.id, &push.commit)?;
+    Ok(if remains {
+        Commit { id: push.commit.clone(), tree: push.tree.clone() }
+    } else {
+        branch_or_head
+    })
 }
 
-/// Forgets the push once the branch has taken over. `target` is the commit that the working tree
-/// follows, and must not have been refused.
+/// Forgets the push once the branch has taken over. `target` must not have been refused.
 ///
 /// # Errors
 /// Fails if the state cannot be read or written.

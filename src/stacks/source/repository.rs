@@ -146,15 +146,15 @@ impl Repository<'_> {
         lock
     }
 
-    /// Ends the git process that a killed run has noted in the file `record`, and removes its
+    /// Ends the git process that a killed run has noted in `child_record`, and removes its
     /// leftovers, such as lock files. Does nothing if there is no such file.
-    fn clean_up_after(&self, record: &Path) {
-        if let Some(since) = ChildRecord::made_at(record) {
-            if ChildRecord::end(record, TERMINATE_TIMEOUT, self.clock) {
+    fn clean_up_after(&self, child_record: &Path) {
+        if let Some(since) = ChildRecord::made_at(child_record) {
+            if ChildRecord::end(child_record, TERMINATE_TIMEOUT, self.clock) {
                 log::warn!("ended a git process that a killed run left behind");
             }
             git::locks::remove_leftovers(self.git, since);
-            ChildRecord::clear(record);
+            ChildRecord::clear(child_record);
         }
     }
 

@@ -65,18 +65,17 @@ pub struct TargetChoice {
 
 impl TargetChoice {
     /// Switches to the fallback commit, because the working tree could not move to the target.
-    /// `refused` is the reason.
     ///
     /// # Errors
-    /// Returns `refused` if there is no fallback.
+    /// Returns `refusal` if there is no fallback.
     pub fn fall_back(
         &self,
         state: &StateDir,
         git: &Git<'_>,
-        refused: Problem,
+        refusal: Problem,
     ) -> Result<TargetChoice, Problem> {
         let choice =
-            TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refused)?;
+            TargetChoice::from_fallback(state, &self.position, self.fallback.as_ref(), refusal)?;
         // A choice without differences is a fallback already. Any other may have taken files such
         // as `.env` out of the index before its checkout failed. The fallback commit may still
         // track those, and must not overwrite them.
@@ -98,17 +97,16 @@ impl TargetChoice {
         })?
     }
 
-    /// Makes `fallback` the target, with `refused` as the reason. Without a fallback, fails with
-    /// it.
+    /// Makes `fallback` the target. Without a fallback, fails with `refusal`.
     fn from_fallback(
         state: &StateDir,
         position: &TreePosition,
         fallback: Option<&Commit>,
-        refused: Problem,
+        refusal: Problem,
     ) -> Result<TargetChoice, Problem> {
-        let Some(target) = fallback.cloned() else { return Err(refused) };
+        let Some(target) = fallback.cloned() else { return Err(refusal) };
         let (position, fallback) = (position.clone(), fallback.cloned());
-        let (differences, listing, refused) = (None, None, Some(refused));
+        let (differences, listing, refused) = (None, None, Some(refusal));
         let formerly_tracked = Arc::new(FormerlyTracked::stored(state));
         Ok(TargetChoice {
             position,
@@ -212,9 +210,8 @@ pub fn position(config: &Config, git: &Git<'_>) -> Result<TreePosition, Problem>
     Ok(position)
 }
 
-/// Chooses between `tip`, the commit of the branch, and a commit that came by `renew push`, and
-/// checks the winner with [`choose_commit`]. `known` gives the differences between the working tree
-/// and `tip`, if the caller has them.
+/// Chooses between the tip of the branch and a commit that came by `renew push`, and checks the
+/// winner with [`choose_commit`].
 ///
 /// # Errors
 /// As [`choose_commit`].
@@ -224,17 +221,16 @@ pub fn choose(
     git: &Git<'_>,
     position: &TreePosition,
     tip: Commit,
-    known: Option<Vec<Move>>,
+    known_differences: Option<Vec<Move>>,
 ) -> Result<TargetChoice, Problem> {
     let push = load_push(state)?;
     let wanted = pushed::wanted(config, git, position, tip.clone(), push.as_ref())?;
-    let known = known.filter(|_| wanted == tip);
-    choose_commit(config, state, git, position, wanted, push.as_ref(), known)
+    let known_differences = known_differences.filter(|_| wanted == tip);
+    choose_commit(config, state, git, position, wanted, push.as_ref(), known_differences)
 }
 
 /// Chooses `wanted`, unless it may not be deployed or an untracked file is in its way. Then it
-/// stays on the last accepted commit, so that healing continues. `known` gives the differences
-/// between the working tree and `wanted`, if the caller has them.
+/// stays on the last accepted commit, so that healing continues.
 ///
 /// # Errors
 /// Fails if git fails, or the commit is refused and there is none that was accepted before.
@@ -245,7 +241,7 @@ pub fn choose_commit(
     position: &TreePosition,
     wanted: Commit,
     push: Option<&PushedCommit>,
-    known: Option<Vec<Move>>,
+    known_differences: Option<Vec<Move>>,
 ) -> Result<TargetChoice, Problem> {
     let accepted = commits::accepted(state).filter(|_| has_rules(config));
     let fallback = fallback_commit(config, state, git, position, accepted.as_deref())?;
@@ -272,7 +268,8 @@ pub fn choose_commit(
         Err(problem) if problem.cause.owner() == Owner::Commit => return refuse(problem),
         listed => listed?,
     };
-    let differences = match known.map_or_else(|| git::worktree::differences::list(git, &wanted), Ok)
+    let differences = match known_differences
+        .map_or_else(|| git::worktree::differences::list(git, &wanted), Ok)
     {
         Err(problem) if problem.cause == Cause::Unmerged => return refuse(problem),
         found => found?,
@@ -311,17 +308,18 @@ fn moved_back_after_restore(
     position: &TreePosition,
     wanted: &Commit,
 ) -> Result<Option<Problem>, Problem> {
-    // `tip` is where the branch was when the data of `service` was restored. There is nothing to
-    // refuse if the wanted commit is checked out already.
-    let Some((tip, service)) = commits::restored(state).filter(|_| position.head != *wanted) else {
+    // There is nothing to refuse if the wanted commit is checked out already.
+    let Some((tip_at_restore, service)) =
+        commits::restored(state).filter(|_| position.head != *wanted)
+    else {
         return Ok(None);
     };
-    if git::fast_forward::is_ancestor(git, &tip, &wanted.id)? {
+    if git::fast_forward::is_ancestor(git, &tip_at_restore, &wanted.id)? {
         return Ok(None);
     }
     let message = format!(
         "the branch has moved back from {} to {} since the data of {service} was restored",
-        short(&tip),
+        short(&tip_at_restore),
         short(&wanted.id)
     );
     let resolution = format!(
@@ -370,12 +368,12 @@ fn is_deployed(config: &Config, state: &StateDir, commit: &Commit) -> bool {
     })
 }
 
-/// Checks a commit against the deploy rules. `accepted` is the last commit that passed them.
+/// Checks a commit against the deploy rules.
 pub fn may_deploy(
     config: &Config,
     git: &Git<'_>,
     wanted: &Commit,
-    accepted: Option<&str>,
+    last_accepted: Option<&str>,
 ) -> Result<(), Problem> {
     if let Some(problem) = git.distrust() {
         return Err(problem.clone());
@@ -384,7 +382,7 @@ pub fn may_deploy(
         AllowedSigners::read(signers, git)?.verify(git, &wanted.id)?;
     }
     if config.repo.fast_forward_only {
-        git::fast_forward::check(git, &wanted.id, accepted)?;
+        git::fast_forward::check(git, &wanted.id, last_accepted)?;
     }
     Ok(())
 }

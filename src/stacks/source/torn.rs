@@ -31,11 +31,12 @@ pub(super) struct TornFileScan<'a> {
 
 impl TornFileScan<'_> {
     /// Looks for torn files among the `differences` between the working tree and the commit to
-    /// deploy, and notes their containers. `commits` are the checked-out commit and that one.
-    pub fn find(&self, differences: &[Move], commits: [&Commit; 2]) {
+    /// deploy, and notes their containers.
+    pub fn find(&self, differences: &[Move], head: &Commit, target: &Commit) {
         // A file that looks cut short is not torn if it is simply the version of one of these two
         // commits, or of a deployed release.
-        let commits = || &released_commits(&self.state) | &commits.map(|it| it.id.clone()).into();
+        let commits =
+            || &released_commits(&self.state) | &[head.id.clone(), target.id.clone()].into();
         match git::worktree::torn::among(self.git, differences, commits) {
             Ok(torn) => self.note(&torn),
             Err(problem) => log::debug!("{problem}"),

@@ -28,18 +28,17 @@ impl Unmoved {
 
     /// Returns the git object id of each mounted path, as a container created now would see it.
     ///
-    /// `declared` has the ids in the target, and `past` those in the deployed release. An unmoved
-    /// path gets its id from `past`, and is left out if it has none there.
+    /// An unmoved path gets its id from the deployed release, and is left out if it has none there.
     pub fn files_on_disk(
         &self,
-        declared: &BTreeMap<String, String>,
-        past: Option<&BTreeMap<String, String>>,
+        target_oids: &BTreeMap<String, String>,
+        deployed_oids: Option<&BTreeMap<String, String>>,
     ) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
-        for (path, oid) in declared {
+        for (path, oid) in target_oids {
             if !self.touches(path) {
                 files.insert(path.clone(), oid.clone());
-            } else if let Some(old) = past.and_then(|past| past.get(path)) {
+            } else if let Some(old) = deployed_oids.and_then(|oids| oids.get(path)) {
                 files.insert(path.clone(), old.clone());
             }
         }

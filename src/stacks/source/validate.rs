@@ -41,7 +41,7 @@ pub fn clone_check(config: &Config) -> impl Fn(&Listing) -> Result<(), Problem> 
 }
 
 /// Refuses a commit that contains renew's state directory, or replaces one of its parent folders
-/// with something else. `top` is the root of the working tree.
+/// with something else.
 ///
 /// # Errors
 /// `state_in_commit`.

@@ -198,13 +198,13 @@ impl<'a> Worktree<'a> {
     /// all services are only observed (never changed), nothing moves unless that file changes.
     /// Fails if `check` refuses, an untracked file is in the way, or git fails.
     pub fn follow_branch(&self, lock: &Lock, check: MoveCheck) -> Result<bool, Problem> {
-        // `kept` are the written files that stay as they are, whichever service runs.
+        // Kept files stay as they are, whichever service runs.
         let Differences { moves: changes, kept } = self.diff().get()?;
         self.diff().store_written(lock);
         if let Some(repository) = &self.repository {
             // Note containers that started on a file damaged by a power cut, before it is repaired.
-            let commits = [&self.choice.position.head, &self.choice.target];
-            repository.witness(lock).find(&changes, commits);
+            let (head, target) = (&self.choice.position.head, &self.choice.target);
+            repository.witness(lock).find(&changes, head, target);
         }
         let (free, mut staying): (Vec<&Move>, Vec<&Move>) =
             changes.iter().partition(|change| self.ownership.borrow().is_free(change));

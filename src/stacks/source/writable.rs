@@ -22,7 +22,6 @@ pub struct WritableMounts {
 
 impl WritableMounts {
     /// Adds the `sources` of a service's writable mounts, whose links must be resolved already.
-    /// `top` is the root of the working tree.
     pub fn add(&mut self, service: &str, sources: impl IntoIterator<Item = PathBuf>, top: &Path) {
         for path in sources.into_iter().filter_map(|source| inside(source.to_str()?, top)) {
             self.writers.entry(path).or_default().insert(service.to_owned());
@@ -43,8 +42,8 @@ impl WritableMounts {
 
     /// Adds the files that earlier passes have found `written`, each with the services that could
     /// write it, so that a file stays data after its mount is dropped. A service is left out if it
-    /// still mounts the file (`is_mounted`): the mode of that mount then decides, so a read-only
-    /// mount ends the protection.
+    /// still mounts the file: the mode of that mount then decides, so a read-only mount ends the
+    /// protection.
     pub fn add_former(&mut self, written: WrittenFiles, is_mounted: impl Fn(&str, &str) -> bool) {
         for (path, mut services) in written {
             services.retain(|service| !is_mounted(service, &path));

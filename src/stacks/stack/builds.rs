@@ -107,8 +107,8 @@ impl<'s> Sources<'s> {
         ordered
     }
 
-    /// Appends the bases that renew builds for `image` to `ordered`, and then the image itself.
-    /// `seen` keeps an image from being listed twice, and ends a circle of bases.
+    /// Appends the bases that renew builds for `image` to `ordered`, and then the image itself. No
+    /// image is visited twice, which also ends a circle of bases.
     fn visit<'w>(
         &'w self,
         image: &'w String,

@@ -53,17 +53,17 @@ pub struct Contained {
     sockets: [PathBuf; 2],
     /// Resources that the stacks create, by engine name: `network NAME`, `volume NAME` and
     /// `container NAME`.
-    own: BTreeSet<String>,
+    own_resources: BTreeSet<String>,
     /// Resources that are external or belong to another project, in the same form.
-    foreign: BTreeSet<String>,
+    foreign_resources: BTreeSet<String>,
     /// Host folders that the containers can write. A path below one may have become a symbolic link
     /// by the time the engine follows it, which happens at every start.
-    written: BTreeSet<PathBuf>,
+    writable_folders: BTreeSet<PathBuf>,
     /// The projects of these stacks that belong to another service. This happens if a newly
     /// discovered folder, after which its project is named, has the name of an existing project.
-    taken: BTreeSet<String>,
+    foreign_projects: BTreeSet<String>,
     /// The volumes that the service owns only because it was the first to use them.
-    claimed: BTreeSet<String>,
+    claimed_volumes: BTreeSet<String>,
 }
 
 impl Contained {
@@ -83,23 +83,23 @@ impl Contained {
             top: real(top),
             closed: closed.into_iter().chain([&*top.join(".git")]).map(real).collect(),
             sockets: [engine, SOCKET].map(|path| real(Path::new(path))),
-            own: BTreeSet::new(),
-            foreign: BTreeSet::new(),
-            written: BTreeSet::new(),
-            taken: BTreeSet::new(),
-            claimed: BTreeSet::new(),
+            own_resources: BTreeSet::new(),
+            foreign_resources: BTreeSet::new(),
+            writable_folders: BTreeSet::new(),
+            foreign_projects: BTreeSet::new(),
+            claimed_volumes: BTreeSet::new(),
         })
     }
 
     /// Notes the resources that a stack creates and the host paths that it writes.
     pub fn learn(&mut self, model: Model<'_>) {
-        self.foreign.extend(external(model));
+        self.foreign_resources.extend(external(model));
         let made = made_by(model).into_iter().chain(containers_of(model));
-        self.own.extend(made);
+        self.own_resources.extend(made);
         // A resource that any of the stacks declares as `external` is never the service's own.
-        self.own.retain(|resource| !self.foreign.contains(resource));
+        self.own_resources.retain(|resource| !self.foreign_resources.contains(resource));
         let written = model.services().flat_map(|(_, declared)| reaches(model, declared));
-        self.written.extend(written.filter_map(|data| match data {
+        self.writable_folders.extend(written.filter_map(|data| match data {
             Data::Path(path) => Some(path),
             Data::Volume(_) => None,
         }));
@@ -123,12 +123,12 @@ impl Contained {
         // `Origin` tells from renew.json and the records (the state files of services) which
         // projects and volumes this service has a right to.
         let origin = Origin { service, record: &record, state, engine, top: &self.top };
-        self.taken = stacks
+        self.foreign_projects = stacks
             .iter()
             .filter(|it| origin.is_taken(it, all))
             .map(|it| it.project().to_owned())
             .collect();
-        for resource in self.own.clone() {
+        for resource in self.own_resources.clone() {
             let Some((kind, name)) = resource.split_once(' ') else { continue };
             // `None` means that the resource does not exist yet. A container is looked up only if a
             // compose service refers to it by name; otherwise its name gives access to nothing.
@@ -149,7 +149,7 @@ impl Contained {
                     // No stack matches, so the resource is the service's only if it is yet to be
                     // created.
                     None => labels.is_none(),
-                    Some(stack) if self.taken.contains(stack.project()) => false,
+                    Some(stack) if self.foreign_projects.contains(stack.project()) => false,
                     // renew.json has chosen this project, so all that is in it is the service's.
                     Some(stack) if origin.is_configured(stack) => true,
                     // From here on a commit has chosen the project's name, and may have picked that
@@ -158,22 +158,22 @@ impl Contained {
                     Some(stack) => service.has_project_of_folder || origin.has_deployed(stack),
                 };
             if !is_own {
-                self.own.remove(&resource);
-                self.foreign.insert(resource);
+                self.own_resources.remove(&resource);
+                self.foreign_resources.insert(resource);
             } else if kind == "volume" && !stacks.iter().all(|stack| origin.is_configured(stack)) {
                 // A commit has named a project, so later runs will ask for proof that the service
                 // has used this volume. `note_volumes` stores that proof.
-                self.claimed.insert(name.to_owned());
+                self.claimed_volumes.insert(name.to_owned());
             }
         }
         Ok(())
     }
 
-    /// Notes in the service's record the `claimed` volumes that its containers have or are about to
+    /// Notes in the service's record the claimed volumes that its containers have or are about to
     /// get, so that the service still owns them in later runs.
     pub fn note_volumes(&self, record: &mut Record) {
         let used = origin::volumes_of(record);
-        record.own_volumes.extend(&used & &self.claimed);
+        record.own_volumes.extend(&used & &self.claimed_volumes);
     }
 
     /// Returns the limits for healing the current release. Healing runs no script, and the service
@@ -203,8 +203,11 @@ impl Contained {
             }
         }
         // Joining the project of another service is a request too.
-        asked
-            .extend(self.taken.get(stack.project()).map(|it| Ask::One(Thing::Project, it.clone())));
+        asked.extend(
+            self.foreign_projects
+                .get(stack.project())
+                .map(|it| Ask::One(Thing::Project, it.clone())),
+        );
         asked.iter().filter(|ask| !self.allows(ask)).map(Ask::to_string).collect()
     }
 
@@ -216,12 +219,16 @@ impl Contained {
     }
 
     /// Lists the requests of the compose service `name` for resources that it does not own, allowed
-    /// or not. `reached` has the paths outside the commit to which the stack's files and links
-    /// lead, by compose service.
-    pub fn asked(&self, model: Model<'_>, reached: Option<&Reached>, name: &str) -> BTreeSet<Ask> {
+    /// or not.
+    pub fn asked(
+        &self,
+        model: Model<'_>,
+        outside_paths: Option<&Reached>,
+        name: &str,
+    ) -> BTreeSet<Ask> {
         let mut asked = BTreeSet::new();
         // Begin with the files that the whole stack needs.
-        for path in paths_for(reached, "") {
+        for path in paths_for(outside_paths, "") {
             self.check_path(path, &mut asked);
         }
         // Stop at a refused file that all compose services need. Such a file can set variables, and
@@ -232,8 +239,9 @@ impl Contained {
         if self.has_scripts {
             asked.insert(Ask::All(Whole::Scripts));
         }
-        let reached = paths_for(reached, name).map(|path| Ask::One(Thing::Path, path.clone()));
-        for ask in asks(model, name).into_iter().chain(reached) {
+        let path_asks =
+            paths_for(outside_paths, name).map(|path| Ask::One(Thing::Path, path.clone()));
+        for ask in asks(model, name).into_iter().chain(path_asks) {
             match &ask {
                 Ask::One(Thing::Path, path) => {
                     // A program may resolve `..` after following links, or before, like the engine.
@@ -241,8 +249,8 @@ impl Contained {
                     self.check_path(&normal(Path::new(path)).to_string_lossy(), &mut asked);
                 }
                 // Using one of the service's own networks, volumes or containers is no request.
-                Ask::One(thing, name) if self.own.contains(&format!("{} {name}", thing.word())) => {
-                }
+                Ask::One(thing, name)
+                    if self.own_resources.contains(&format!("{} {name}", thing.word())) => {}
                 _ => asked.extend([ask]),
             }
         }
@@ -251,7 +259,7 @@ impl Contained {
 
     /// Returns true if the containers of the service may join a network.
     pub fn may_join(&self, network: &str) -> bool {
-        self.own.contains(&format!("network {network}"))
+        self.own_resources.contains(&format!("network {network}"))
             || self.allows(&Ask::One(Thing::Network, network.to_owned()))
     }
 
@@ -272,7 +280,7 @@ impl Contained {
     fn may_become_a_link(&self, path: &Path) -> bool {
         let mut found = false;
         let end = follow_links(path, |entry| {
-            found |= self.is_below_written(entry);
+            found |= self.is_below_writable(entry);
             entry.read_link().ok()
         });
         found || end.is_none()
@@ -280,8 +288,8 @@ impl Contained {
 
     /// Returns true if a path lies inside a folder that a container can write. The folder itself
     /// does not count.
-    fn is_below_written(&self, entry: &Path) -> bool {
-        self.written.iter().any(|written| entry != written && entry.starts_with(written))
+    fn is_below_writable(&self, entry: &Path) -> bool {
+        self.writable_folders.iter().any(|folder| entry != folder && entry.starts_with(folder))
     }
 
     /// Returns true if a real path lies in a closed folder, or contains one.

@@ -20,17 +20,21 @@ use crate::decide::waves::reachable;
 use crate::stacks::model::inside;
 use crate::sys::disk::fs::real;
 
-/// Builds the desired state of a service. `changes` says whether this run may change containers.
-/// Follows symbolic links and checks file types on disk, so the result can change when another
-/// commit is checked out in the working tree at `top`.
-pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Changes) -> Desired {
+/// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
+/// the result can change when another commit is checked out in the working tree at `top`.
+pub fn read_desired(
+    stacks: &Stacks,
+    service: &Service,
+    top: &Path,
+    permission: &Changes,
+) -> Desired {
     // Orphans are containers that git no longer declares. A service whose folder has left git
     // (`leaving`) is taken down by removing all its containers as orphans.
     let removes = service.remove_orphans || stacks.leaving.is_some();
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),
         orphans: if removes { Orphans::Remove } else { Orphans::Keep },
-        changes: policy::in_mode(service.policy.mode, changes),
+        changes: policy::in_mode(service.policy.mode, permission),
         renamed: stacks.renamed.clone(),
         leaving: stacks.leaving.clone(),
         own_projects: stacks
@@ -44,8 +48,9 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
     let sources = Sources::of(stacks, service);
     for stack in &stacks.list {
         // Without a helper, a change of the stack that renew runs in would end renew itself.
-        let changes = if own::is_observed(service, stack) { &Changes::Observed } else { changes };
-        let mut declared = declared_stack(stack, service, top, changes);
+        let permission =
+            if own::is_observed(service, stack) { &Changes::Observed } else { permission };
+        let mut declared = declared_stack(stack, service, top, permission);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
         if stacks.fallen_back.is_some() {
             // The target commit does not resolve, so this is an earlier model. Its unset variables
@@ -76,9 +81,13 @@ pub fn read_desired(stacks: &Stacks, service: &Service, top: &Path, changes: &Ch
 }
 
 /// Builds the part of a stack's desired state that follows from its model and the configuration.
-fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Changes) -> DesiredStack {
-    // `sources` has git's object id for each mounted path of the repository.
-    let (model, sources) = (stack.model(), &stack.resolved.sources);
+fn declared_stack(
+    stack: &Stack,
+    service: &Service,
+    top: &Path,
+    permission: &Changes,
+) -> DesiredStack {
+    let (model, oids_by_path) = (stack.model(), &stack.resolved.sources);
     let mut desired = DesiredStack {
         project: model.project().to_owned(),
         topology: model.topology(),
@@ -92,9 +101,9 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
     for (name, value) in model.services() {
         let fetch = policy::fetch(service, name, value);
         let platform = stack.platform_of(value).map(str::to_owned);
-        let configured = policy::for_compose_service(service, name, changes);
+        let configured = policy::for_compose_service(service, name, permission);
         let policy = Policy { fetch, platform, ..configured };
-        let mut declared = model.desired(name, value, policy, sources, top);
+        let mut declared = model.desired(name, value, policy, oids_by_path, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
         // The links that a mounted path leads through, and their targets, count as mounted files.
         // `resolved.behind` lists them for each such path.
@@ -102,7 +111,9 @@ fn declared_stack(stack: &Stack, service: &Service, top: &Path, changes: &Change
             let key = inside(&source, top).unwrap_or(source);
             let behind = stack.resolved.behind.as_ref().and_then(|behind| behind.get(&key));
             for path in behind.into_iter().flatten() {
-                declared.files.extend(sources.get(path).map(|oid| (path.clone(), oid.clone())));
+                declared
+                    .files
+                    .extend(oids_by_path.get(path).map(|oid| (path.clone(), oid.clone())));
             }
         }
         // Leave out the files that containers get decrypted (`opened`). Encrypting such a file

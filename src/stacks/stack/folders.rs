@@ -23,7 +23,7 @@ pub(super) struct TargetFiles {
     pub stacks: Vec<Vec<PathBuf>>,
     /// The files with which the stacks last resolved. Empty for a service without folders.
     earlier: Vec<Vec<PathBuf>>,
-    /// The reason why the target cannot be read. If set, `stacks` are the earlier ones.
+    /// The reason why the target cannot be read. The earlier files then stand in for the target's.
     pub problem: Option<Problem>,
     /// Which files exist in the target, if that is not stored yet.
     unstored: Option<FolderFiles>,
@@ -33,7 +33,7 @@ impl TargetFiles {
     /// Finds the files. Starts no git if the stored answers are those of the target.
     pub fn find(service: &Service, resolver: &Resolver<'_>, state: &StateDir) -> TargetFiles {
         // A discovered service has one stack, whose files discovery has listed. Prefer the list of
-        // the target if that is newer. A `flaw` is a reason not to deploy from these files.
+        // the target if that is newer.
         if let Some(Member { folder, files, flaw, .. }) = &service.discovered {
             let newer = resolver.memory.newer_folders.get(folder);
             let files = newer.map_or(files, |it| &it.files);
@@ -47,17 +47,17 @@ impl TargetFiles {
         if !service.may_have_folders() {
             return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
         }
-        // `stored.has_file` has git's answers of an earlier run, for the git tree `stored.tree`.
-        let stored = FolderFiles::of(state, service.name.as_str());
+        let stored_answers = FolderFiles::of(state, service.name.as_str());
         let key = |path: &Path| resolver.git().base().join(path).to_string_lossy().into_owned();
         // `stacks_in` replaces each folder with its compose files, and asks the closure which files
         // exist. Do that first with the stored answers, and then for the target.
-        let earlier = service.stacks_in(&|path| stored.has_file.get(&key(path)) == Some(&true));
+        let earlier =
+            service.stacks_in(&|path| stored_answers.has_file.get(&key(path)) == Some(&true));
         let (answers, failure) = (RefCell::new(BTreeMap::new()), OnceCell::new());
         let stacks = service.stacks_in(&|path| {
             let path = key(path);
-            let has_file = match stored.has_file.get(&path) {
-                Some(known) if stored.tree == resolver.tree() => *known,
+            let has_file = match stored_answers.has_file.get(&path) {
+                Some(known) if stored_answers.tree == resolver.tree() => *known,
                 // Git has failed once, so do not ask it again. The result is discarded below.
                 _ if failure.get().is_some() => false,
                 _ => resolver.has_file(&path).unwrap_or_else(|problem| {
@@ -72,7 +72,12 @@ impl TargetFiles {
             return TargetFiles { stacks: earlier, problem, ..TargetFiles::default() };
         }
         let found = FolderFiles::new(resolver.tree().to_owned(), answers.into_inner());
-        TargetFiles { stacks, earlier, problem: None, unstored: (found != stored).then_some(found) }
+        TargetFiles {
+            stacks,
+            earlier,
+            problem: None,
+            unstored: (found != stored_answers).then_some(found),
+        }
     }
 
     /// Returns the files with which the stack at `index` last resolved. Its last model is stored

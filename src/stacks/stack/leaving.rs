@@ -22,20 +22,20 @@ use crate::stacks::resolve::spec::StackSpec;
 use crate::state::{Resolved, StateDir};
 
 /// Returns the empty stacks of a service that is leaving, and the list of what to remove. Returns
-/// `None` for any other service. `base` is `repo.dir` within the tree.
+/// `None` for any other service.
 ///
 /// # Errors
 /// Fails if its record (the service's state file) cannot be read.
 pub(super) fn stacks(
     service: &Service,
-    base: &Path,
+    relative_repo_dir: &Path,
     state: &StateDir,
 ) -> Result<Option<(Vec<Stack>, Leaving)>, Problem> {
-    // `member` describes the discovered folder. It has a `departure` once it has left git.
+    // Only a discovered folder that has left git is leaving.
     let Some(member) = &service.discovered else { return Ok(None) };
     let Some(departure) = member.departure else { return Ok(None) };
     let name = service.name.as_str();
-    let spec = StackSpec::new(service, &Vec::from_iter(member.files()), base);
+    let spec = StackSpec::new(service, &Vec::from_iter(member.files()), relative_repo_dir);
     let (record, last) = (state.record(name)?, state.last_resolved(name, &spec.key_text()));
     // The record has no `depends_on`, so the order comes from the last model that resolved.
     let depends_on =

@@ -96,8 +96,8 @@ fn obstacle(own: &OwnContainer, service: &Service, stack: &Stack) -> Option<Stri
         .next()
 }
 
-/// Returns the warning if renew only observes one of the service's stacks. `here` is `repo.dir`.
-pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Problem> {
+/// Returns the warning if renew only observes one of the service's stacks.
+pub fn warning(service: &Service, stacks: &Stacks, repo_dir: &Path) -> Option<Problem> {
     // The container that renew runs in, if it runs in one.
     let own = container::own()?;
     let index = stacks.list.iter().position(|stack| is_observed(service, stack))?;
@@ -120,7 +120,7 @@ pub fn warning(service: &Service, stacks: &Stacks, here: &Path) -> Option<Proble
     let resolution = files.map_or("change it with the tool that started it".to_owned(), |files| {
         let scope = Scope {
             project: own.project().map(str::to_owned),
-            ..scope_in_tree(service, files, here, service.env_file.clone())
+            ..scope_in_tree(service, files, repo_dir, service.env_file.clone())
         };
         let options = Vec::from_iter(scope.args().into_iter().map(shell_word)).join(" ");
         // An image name without a slash is taken for a local build (`make image`), which no

@@ -12,18 +12,22 @@ use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 use crate::stacks::source::worktree::Moving;
 
-/// Returns the planner's policy for a compose service, with its `per_service` settings applied.
-/// `changes` says whether this run may change containers. It is overruled if the compose service
-/// has the mode `observe`.
-pub fn for_compose_service(service: &Service, compose_service: &str, changes: &Changes) -> Policy {
+/// Returns the planner's policy for a compose service, with its `per_service` settings applied. The
+/// run's permission to change containers is overruled if the compose service has the mode
+/// `observe`.
+pub fn for_compose_service(
+    service: &Service,
+    compose_service: &str,
+    permission: &Changes,
+) -> Policy {
     let effective = service.for_compose_service(compose_service);
-    Policy { changes: in_mode(effective.mode, changes), ..effective.planner }
+    Policy { changes: in_mode(effective.mode, permission), ..effective.planner }
 }
 
 /// Returns the permission to change containers under `mode`.
-pub fn in_mode(mode: choice::Mode, changes: &Changes) -> Changes {
+pub fn in_mode(mode: choice::Mode, permission: &Changes) -> Changes {
     match mode {
-        choice::Mode::Apply => changes.clone(),
+        choice::Mode::Apply => permission.clone(),
         choice::Mode::Observe => Changes::Observed,
     }
 }
@@ -79,8 +83,7 @@ fn parse_period(text: &str) -> Option<Duration> {
     (number.is_none() && seconds > 0).then(|| Duration::from_secs(seconds))
 }
 
-/// Returns which of a service's mounted files may be checked out from the commit to deploy. `waits`
-/// has the compose services whose change has to wait.
+/// Returns which of a service's mounted files may be checked out from the commit to deploy.
 ///
 /// If `web` waits, the `nginx.conf` that it mounts must stay as it is, or the running container
 /// would see the new version early. A file is checked out all the same if a compose service that

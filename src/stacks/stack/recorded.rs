@@ -23,9 +23,9 @@ use crate::sys::disk::fs::real;
 use crate::sys::disk::host_path::is_gone;
 
 impl Stacks {
-    /// Returns a copy in which the compose services that wait (`waits`) have their recorded
-    /// definitions, where these differ from git's. A waiting one that is also `pinned` always gets
-    /// its own, because its tag may name another image than the deployed one.
+    /// Returns a copy in which the compose services that wait have their recorded definitions,
+    /// where these differ from git's. A waiting one that is also `pinned` always gets its own,
+    /// because its tag may name another image than the deployed one.
     pub fn with_recorded(
         &self,
         record: &Record,
@@ -33,7 +33,7 @@ impl Stacks {
         pinned: &BTreeMap<ServiceKey, String>,
     ) -> Stacks {
         let mut list = self.list.clone();
-        // `memory` has the hashes of the recorded definitions, adjusted to the installed compose.
+        // The hashes of the recorded definitions have to be adjusted to the installed compose.
         let memory = self.memory(record);
         // A project may have several stacks, and each compose service is put into only one.
         let mut placed: BTreeSet<ServiceKey> = BTreeSet::new();
@@ -88,13 +88,12 @@ impl Stacks {
                         give_files_as_before(service, past);
                     }
                     mount_otherwise(&mut stack.resolved.model, name, past);
-                    // `leaving` is set if the whole stack has left git.
-                    if let Some(needed) =
+                    if let Some(depends_on) =
                         self.leaving.as_ref().and_then(|it| it.depends_on.get(name))
                     {
                         depend_as_before(
                             &mut stack.resolved.model["services"][name],
-                            needed,
+                            depends_on,
                             recorded,
                         );
                     }
@@ -121,14 +120,20 @@ impl Stacks {
     }
 }
 
-/// Returns true if a compose service is declared differently from its record. `hash` is that of
-/// the recorded definition, adjusted to the installed compose.
-fn differs(stack: &Stack, name: &str, past: &ServiceRecord, hash: &str, image: &str) -> bool {
+/// Returns true if a compose service is declared differently from its record. `recorded_hash` must
+/// be adjusted to the installed compose.
+fn differs(
+    stack: &Stack,
+    name: &str,
+    past: &ServiceRecord,
+    recorded_hash: &str,
+    image: &str,
+) -> bool {
     let model = stack.model();
     let Some(value) = model.service(name) else { return false };
     model.image(name, value) != image
         || model.replicas(value) != past.replicas
-        || model.definition_hash(value) != hash
+        || model.definition_hash(value) != recorded_hash
 }
 
 /// Writes a recorded compose service into a model, with the top-level entries that it refers to.
@@ -184,19 +189,21 @@ fn give_files_as_before(service: &mut Value, past: &ServiceRecord) {
         let Some(usages) = service.get_mut(section).and_then(Value::as_array_mut) else { continue };
         usages.retain(|usage| {
             let target = target_of(section, usage);
-            // `new` is the host path in the definition, and `old` the one that the containers had.
-            let Some((new, old)) = declared.get(&target).zip(past.binds_elsewhere.get(&target))
+            let Some((declared_path, old_source)) =
+                declared.get(&target).zip(past.binds_elsewhere.get(&target))
             else {
                 return true;
             };
-            let (new, had) = (Path::new(new), Path::new(old));
+            let (declared_path, old_path) = (Path::new(declared_path), Path::new(old_source));
             // Leave the entry alone if its file comes from git, if both paths are the same file, or
             // if the old file is gone.
-            if past.files.keys().any(|file| new.ends_with(file)) || real(new) == had || is_gone(had)
+            if past.files.keys().any(|file| declared_path.ends_with(file))
+                || real(declared_path) == old_path
+                || is_gone(old_path)
             {
                 return true;
             }
-            let [source, target] = [old, &target].map(|path| path.replace('$', "$$"));
+            let [source, target] = [old_source, &target].map(|path| path.replace('$', "$$"));
             binds.push(
                 json!({ "type": "bind", "source": source, "target": target, "read_only": true }),
             );
@@ -218,14 +225,14 @@ fn mount_otherwise(model: &mut Value, name: &str, past: &ServiceRecord) {
 }
 
 /// Restores `depends_on` for a compose `service` of a stack that has left git. A recorded
-/// definition lacks that key, so `needed` comes from the last resolved model.
+/// definition lacks that key, so its value comes from the last resolved model.
 fn depend_as_before(
     service: &mut Value,
-    needed: &BTreeMap<String, Condition>,
+    depends_on: &BTreeMap<String, Condition>,
     project: &ProjectRecord,
 ) {
     // Keep only the dependencies that are in the record, without one-shot jobs that have finished.
-    for (other, condition) in needed
+    for (other, condition) in depends_on
         .iter()
         .filter(|(name, _)| project.services.get(*name).is_some_and(|it| !it.completed))
     {

@@ -49,19 +49,19 @@ pub fn respell(
     Ok(())
 }
 
-/// Respells one entry. `declared` is git's definition, as the installed compose prints it. If the
-/// entry means the same, it takes that definition. Otherwise it keeps its meaning in the new
-/// spelling, so that only the real change shows.
+/// Respells one entry. If it means the same as git's definition, as the installed compose prints
+/// it, it takes that definition. Otherwise it keeps its meaning in the new spelling, so that only
+/// the real change shows.
 fn respell_entry(
     clients: &Clients<'_>,
     entry: &mut ServiceRecord,
     stack: &Stack,
-    declared: &Value,
+    git_definition: &Value,
 ) -> Result<(), Problem> {
     let is_other_compose = entry.compose_version != stack.resolved.compose_version;
     // Collect the hashes that git's definition would have had under an earlier renew, and with
     // compose 2.
-    let former = as_earlier_renew(declared, &entry.image);
+    let former = as_earlier_renew(git_definition, &entry.image);
     let mut spellings = vec![hash(&former)];
     if is_other_compose {
         spellings.extend(of_compose_2(&former).iter().map(hash));
@@ -76,27 +76,27 @@ fn respell_entry(
     if !entry.definition["service"].is_object() {
         // The entry of a version that has failed keeps only the hash of its definition.
         if means_same {
-            entry.definition_sha256 = hash(declared);
+            entry.definition_sha256 = hash(git_definition);
         }
         return Ok(());
     }
     // Take git's definition, unless that would overwrite the known definition of such containers.
     if means_same && (entry.unlike.is_none() || !is_known) {
-        entry.definition.clone_from(declared);
+        entry.definition.clone_from(git_definition);
     } else {
         if is_other_compose {
-            read_anew(clients, &mut entry.definition, declared)?;
+            read_anew(clients, &mut entry.definition, git_definition)?;
         }
         // Remove from `pre_start` hooks what compose has copied into them from their service.
         hooks::inherit(&mut entry.definition["service"], &entry.image);
-        assume_present(&mut entry.definition, declared);
+        assume_present(&mut entry.definition, git_definition);
     }
     entry.definition_sha256 = hash(&entry.definition);
     entry.compose_version.clone_from(&stack.resolved.compose_version);
     // For such containers, git is compared with `declared_sha256`, so respell that too. An unknown
     // definition is marked by the two hashes being equal, so they have to stay equal.
     match &mut entry.unlike {
-        Some(unlike) if means_same => unlike.declared_sha256 = hash(declared),
+        Some(unlike) if means_same => unlike.declared_sha256 = hash(git_definition),
         Some(unlike) if !is_known => unlike.declared_sha256.clone_from(&entry.definition_sha256),
         Some(_) | None => {}
     }
@@ -168,11 +168,11 @@ fn as_earlier_renew(declared: &Value, image: &str) -> Value {
     former
 }
 
-/// Gives the object `to` the value that `from` has for a key, or takes the key away.
-fn copy(key: &str, from: &Value, to: &mut Value) {
-    if let Some(to) = to.as_object_mut() {
-        to.remove(key);
-        to.extend(from.get(key).map(|value| (key.to_owned(), value.clone())));
+/// Gives the object `destination` the value that `source` has for a key, or takes the key away.
+fn copy(key: &str, source: &Value, destination: &mut Value) {
+    if let Some(destination) = destination.as_object_mut() {
+        destination.remove(key);
+        destination.extend(source.get(key).map(|value| (key.to_owned(), value.clone())));
     }
 }
 

@@ -51,9 +51,9 @@ pub fn of_cache(config: &Config, service: &Service) -> Secrets {
 /// Collects the possible secrets of a stack: environments, secrets, configs outside of git, and
 /// `.env`, whose values may appear in a command or a label.
 ///
-/// The model's paths are those of the working tree at `top`. Such a file is read below `place`,
-/// which is that tree itself or a private copy of a commit.
-pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
+/// The model's paths are those of the working tree at `top`. Such a file is read below `read_root`,
+/// so that a private copy of a commit can stand in for that tree.
+pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {
         let variables = [&service["environment"], &service["build"]["args"]];
@@ -63,7 +63,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
     }
     // The values of the variables from which top-level secrets and configs take their content.
     variables::hidden(model).for_each(|value| secrets.add(&value));
-    secrets.join(of_env_file(&read(&stack.folder(place).join(".env"))));
+    secrets.join(of_env_file(&read(&stack.folder(read_root).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
         for (_, entry) in stack.model().section(section) {
             let file = opened::path_of(entry).map(PathBuf::from);
@@ -73,7 +73,7 @@ pub fn of_stack(stack: &Stack, top: &Path, place: &Path) -> Secrets {
                     read(opened)
                 }
                 // The file of a secret inside the working tree.
-                Some((_, Ok(inside))) if is_secret => read(&place.join(inside)),
+                Some((_, Ok(inside))) if is_secret => read(&read_root.join(inside)),
                 // Any file outside the working tree.
                 Some((outside, Err(_))) => read(outside),
                 // A config inside the working tree counts as public. Or there is no file.

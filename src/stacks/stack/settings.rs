@@ -177,17 +177,17 @@ impl DeclaredSettings {
         }
     }
 
-    /// Checks the values of a stack's block, and adds the block to the settings. `host` is the
-    /// service as renew.json configures it.
-    fn add(&mut self, host: &Service, stack: &Declaration<'_>, block: Block) {
+    /// Checks the values of a stack's block, and adds the block to the settings.
+    fn add(&mut self, configured_service: &Service, stack: &Declaration<'_>, block: Block) {
         // Apply the block to a throwaway copy of the service, only to learn its mistakes. These
-        // come with a key path, to which `placed` adds the file and line.
-        let (errors, warnings) = block.apply_to(&mut host.with_settings(&self.blocks));
-        let placed = |it: Diagnostic| {
+        // come with a key path, but without a file and line.
+        let (errors, warnings) =
+            block.apply_to(&mut configured_service.with_settings(&self.blocks));
+        let with_file_and_line = |it: Diagnostic| {
             stack.finding(&it.path, ValueError { message: it.message, hint: it.hint, within: None })
         };
-        self.errors.extend(errors.into_iter().map(placed));
-        self.warnings.extend(warnings.into_iter().map(placed));
+        self.errors.extend(errors.into_iter().map(with_file_and_line));
+        self.warnings.extend(warnings.into_iter().map(with_file_and_line));
         let foreign_port = foreign_port(Model::new(stack.model), &block);
         if let Some(port) = foreign_port.filter(|_| stack.model["services"].is_object()) {
             let problem = ValueError::new(
@@ -201,7 +201,7 @@ impl DeclaredSettings {
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
             // A value in the service's own entry in renew.json wins over the one from the commit.
-            let overruling = host
+            let overruling = configured_service
                 .host_settings
                 .values
                 .iter()

@@ -192,10 +192,10 @@ impl Stacks {
         Ok(self)
     }
 
-    /// Registers the secrets of the stacks for redaction. Reads repository files below `place`,
-    /// which is the working tree at `top` or an export.
-    pub fn keep_secret(&self, top: &Path, place: &Path) {
-        self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, place)));
+    /// Registers the secrets of the stacks for redaction. Reads repository files below `read_root`,
+    /// so that an export can stand in for the working tree.
+    pub fn keep_secret(&self, top: &Path, read_root: &Path) {
+        self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, read_root)));
     }
 
     /// Converts a service's record into the planner's view of what was deployed (`Memory`), with a
@@ -208,40 +208,39 @@ impl Stacks {
         let mut memory = record.memory();
         for stack in &self.list {
             let model = stack.model();
-            // `recorded` and `old` are parts of the record, the service's state file. `past` and
-            // `remembered` are their copies for the planner, which are adjusted below. The planner
-            // sees a change where a hash in the copy differs from git's.
-            let Some(past) = memory.projects.get_mut(model.project()) else { continue };
-            let Some(recorded) = record.projects.get(model.project()) else { continue };
+            // Adjust the planner's copy of the record. The planner sees a change where a hash in
+            // the copy differs from git's.
+            let Some(planner_project) = memory.projects.get_mut(model.project()) else { continue };
+            let Some(recorded_project) = record.projects.get(model.project()) else { continue };
             for (name, value) in model.services() {
-                let Some(old) = recorded.services.get(name) else { continue };
-                let Some(remembered) = past.services.get_mut(name) else { continue };
+                let Some(recorded) = recorded_project.services.get(name) else { continue };
+                let Some(planner_copy) = planner_project.services.get_mut(name) else { continue };
                 let definition = model.definition(value);
                 // The hash is lazy, because an unchanged compose service does not need it.
                 let hash = LazyCell::new(|| sha256(&definition.to_string()));
                 // `unlike` marks containers that differed from git when renew took them over.
-                if old.unlike.is_some() && old.runs_as_declared(&hash) {
+                if recorded.unlike.is_some() && recorded.runs_as_declared(&hash) {
                     // Git now declares the definition that the container already had.
-                    remembered.definition.clone_from(&old.definition_sha256);
-                    remembered.unlike.clear();
+                    planner_copy.definition.clone_from(&recorded.definition_sha256);
+                    planner_copy.unlike.clear();
                 }
                 let env = &stack.resolved.env_sha256;
                 // The secret env file is unreadable, and the container was made from another
                 // version of it than the model. Leave the container alone until the file is back.
-                let awaits_env = self.env.is_lost() && remembered.env != *env;
-                if stack.only_compose_changed(old) || awaits_env {
-                    remembered.definition.clone_from(&hash);
+                let awaits_env = self.env.is_lost() && planner_copy.env != *env;
+                if stack.only_compose_changed(recorded) || awaits_env {
+                    planner_copy.definition.clone_from(&hash);
                     if awaits_env {
-                        remembered.env.clone_from(env);
+                        planner_copy.env.clone_from(env);
                     }
-                } else if old.definition != definition {
+                } else if recorded.definition != definition {
                     // The definition has really changed. Tell the planner where the data is now,
                     // which keys differ, and which decrypted files have new content.
-                    if remembered.definition != *hash {
-                        remembered.data_mounts = data_mounts(old);
+                    if planner_copy.definition != *hash {
+                        planner_copy.data_mounts = data_mounts(recorded);
                     }
-                    remembered.difference = difference(&old.definition, &definition);
-                    remembered.rotated_files = opened::rotated(&old.definition, &definition);
+                    planner_copy.difference = difference(&recorded.definition, &definition);
+                    planner_copy.rotated_files = opened::rotated(&recorded.definition, &definition);
                 }
             }
         }
@@ -376,10 +375,10 @@ struct CachePlace<'a> {
 }
 
 impl CachePlace<'_> {
-    /// Returns a model that another run has just resolved, if it passes `is_valid`, and
-    /// otherwise calls `compose`. A caller without the lock cannot write the cache, and leaves the
-    /// model in memory for the next caller. A failure to store the model is only logged, because a
-    /// full disk must not prevent healing.
+    /// Returns a model that another run has just resolved, if it passes `is_valid`, and otherwise
+    /// runs compose. A caller without the lock cannot write the cache, and leaves the model in
+    /// memory for the next caller. A failure to store the model is only logged, because a full disk
+    /// must not prevent healing.
     fn fill(
         self,
         clients: &Clients<'_>,

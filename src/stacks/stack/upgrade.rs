@@ -51,7 +51,7 @@ pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, t
                 // `inputs` is a hash of what compose read. If it matches when computed the old way,
                 // nothing has changed, so store it as it is computed now.
                 if entry.inputs == former {
-                    entry.inputs.clone_from(&stack.inputs);
+                    entry.inputs.clone_from(&stack.initial_inputs_sha256);
                 }
                 complete(entry, known);
             }

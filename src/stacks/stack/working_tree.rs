@@ -38,7 +38,7 @@ pub struct TreeStack {
     /// The files that compose may open for it.
     pub files: BTreeSet<PathBuf>,
     /// The paths outside git to which its files and links lead, by compose service.
-    pub reached: Reached,
+    pub outside_paths: Reached,
 }
 
 /// Resolves the stacks of a service in the working tree.
@@ -59,7 +59,7 @@ pub fn in_working_tree(
     })
 }
 
-/// The same, but `reached` stays empty, which saves a run of compose.
+/// The same, but `outside_paths` stays empty, which saves a run of compose.
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
@@ -98,8 +98,8 @@ fn resolve(
         let model: Value = serde_json::from_slice(&text).unwrap_or_default();
         // Look for paths outside git under the project name that compose has chosen.
         scan.scope.project = Some(Model::new(&model).project().to_owned());
-        let reached = reach(&scan)?;
-        stacks.push(TreeStack { model, folder: scan.scope.directory, files, reached });
+        let outside_paths = reach(&scan)?;
+        stacks.push(TreeStack { model, folder: scan.scope.directory, files, outside_paths });
     }
     Ok(stacks)
 }
@@ -168,13 +168,15 @@ pub(crate) fn host_paths(
 fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> Reached {
     let NamedFiles { outside: mut reached, files } = named;
     let Some(tracked) = tracked else { return reached };
-    // `users` are the compose services that need the file.
-    for (file, users) in files {
+    for (file, needed_by) in files {
         let Ok(inside) = file.strip_prefix(top) else { continue };
         let decisive = if file.exists() { Some(inside) } else { inside.parent() };
         if decisive.is_some_and(|path| path != Path::new("") && !tracked.has(path)) {
-            for user in users {
-                reached.entry(user).or_default().insert(file.to_string_lossy().into_owned());
+            for compose_service in needed_by {
+                reached
+                    .entry(compose_service)
+                    .or_default()
+                    .insert(file.to_string_lossy().into_owned());
             }
         }
     }

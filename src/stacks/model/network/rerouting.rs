@@ -21,10 +21,9 @@ pub struct Rerouting {
 /// The ports to which Traefik sends the traffic of one compose service.
 #[derive(Debug, Clone, Default)]
 struct TraefikPorts {
-    /// By the label that names each.
-    named: BTreeMap<String, (u16, Protocol)>,
-    /// True if no label names a port, so that Traefik takes the lowest exposed one.
-    has_default: bool,
+    by_label: BTreeMap<String, (u16, Protocol)>,
+    /// Traefik takes the lowest exposed port if no label names one.
+    uses_lowest_exposed: bool,
 }
 
 impl Rerouting {
@@ -37,8 +36,8 @@ impl Rerouting {
     /// container has these `exposed` TCP ports.
     pub fn new_ports(&self, listened: &InnerPorts, exposed: &[u16]) -> InnerPorts {
         let mut ports = InnerPorts::new();
-        for (label, port) in &self.to.named {
-            let old = self.from.named.get(label);
+        for (label, port) in &self.to.by_label {
+            let old = self.from.by_label.get(label);
             ports.extend(old.filter(|old| *old != port && listened.contains(old)).map(|_| *port));
         }
         // The label may have got another name too, or have come or gone.
@@ -57,24 +56,28 @@ impl TraefikPorts {
         if !traefik::is_addressed(&labels) {
             return TraefikPorts::default();
         }
-        let mut ports = TraefikPorts { has_default: true, ..TraefikPorts::default() };
+        let mut ports = TraefikPorts { uses_lowest_exposed: true, ..TraefikPorts::default() };
         for (label, value) in labels {
             let label = label.to_ascii_lowercase();
-            ports.has_default &= !label.contains(".loadbalancer.server.");
+            ports.uses_lowest_exposed &= !label.contains(".loadbalancer.server.");
             if label.ends_with(".loadbalancer.server.port")
                 && let Ok(number) = value.trim().parse()
             {
                 let is_udp = label.starts_with("traefik.udp.");
                 let protocol = if is_udp { Protocol::Udp } else { Protocol::Tcp };
-                ports.named.insert(label, (number, protocol));
+                ports.by_label.insert(label, (number, protocol));
             }
         }
         ports
     }
 
     fn all(&self, exposed: &[u16]) -> InnerPorts {
-        let default = exposed.iter().min().filter(|_| self.has_default);
-        self.named.values().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
+        let default = exposed.iter().min().filter(|_| self.uses_lowest_exposed);
+        self.by_label
+            .values()
+            .copied()
+            .chain(default.map(|number| (*number, Protocol::Tcp)))
+            .collect()
     }
 }
 

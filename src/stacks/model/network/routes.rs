@@ -18,7 +18,7 @@ pub struct Routes {
     pub named: InnerPorts,
     /// True if a proxy routes to the compose service without a port number, and so takes a port
     /// that the image exposes.
-    pub has_default: bool,
+    pub uses_exposed_port: bool,
 }
 
 impl Routes {
@@ -35,12 +35,12 @@ impl Routes {
 
     /// Returns true if nothing leads to the compose service.
     pub fn is_empty(&self) -> bool {
-        self.named.is_empty() && !self.has_default
+        self.named.is_empty() && !self.uses_exposed_port
     }
 
     /// The ports to which traffic goes in a container that has these `exposed` TCP ports.
     pub fn ports(&self, exposed: &[u16]) -> InnerPorts {
-        let default = exposed.iter().min().filter(|_| self.has_default);
+        let default = exposed.iter().min().filter(|_| self.uses_exposed_port);
         self.named.iter().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
     }
 
@@ -81,7 +81,7 @@ impl Routes {
                 );
             }
         }
-        self.has_default |= is_routed && proxied.named.is_empty();
+        self.uses_exposed_port |= is_routed && proxied.named.is_empty();
         self.named.extend(proxied.named);
     }
 
@@ -104,7 +104,7 @@ mod tests {
     fn published_and_routed_ports_are_found() {
         let model = json!({ "services": { "vpn": { "ports": [{ "target": 9091 }] } } });
         let port = "traefik.http.services.a.loadBalancer.server.port";
-        for (service, numbers, has_default) in [
+        for (service, numbers, uses_exposed_port) in [
             (
                 json!({ "ports": [{ "target": 53, "published": "5353", "protocol": "udp" }] }),
                 vec![53],
@@ -130,7 +130,11 @@ mod tests {
         ] {
             let routes = Routes::of(Model::new(&model), &service);
             let found: Vec<u16> = routes.named.iter().map(|(number, _)| *number).collect();
-            assert_eq!((found, routes.has_default), (numbers, has_default), "{service}");
+            assert_eq!(
+                (found, routes.uses_exposed_port),
+                (numbers, uses_exposed_port),
+                "{service}"
+            );
         }
     }
 }

@@ -28,9 +28,8 @@ pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
             binds.extend(file.as_str().map(|file| (target_of(section, usage), plain(file))));
         }
     }
-    // `opened` has the encrypted files for which a container gets the plain text.
-    let opened = opened::of_definition(definition);
-    binds.retain(|_, path| !opened.contains_key(path));
+    let decrypted = opened::of_definition(definition);
+    binds.retain(|_, path| !decrypted.contains_key(path));
     binds
 }
 

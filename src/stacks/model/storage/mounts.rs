@@ -105,14 +105,18 @@ pub fn clean(target: &str) -> String {
 }
 
 /// Makes a compose service mount `source` at `target`, in place of what it mounts there. `source`
-/// is a host path or the name of an existing volume. `whole` is a model or a definition, and
-/// `pointer` is the JSON pointer to the compose service in it.
-pub fn set_source(whole: &mut Value, pointer: &str, target: &str, source: &str) {
+/// is a host path or the name of an existing volume.
+pub fn set_source(
+    model_or_definition: &mut Value,
+    service_pointer: &str,
+    target: &str,
+    source: &str,
+) {
     let is_bind = source.starts_with('/');
     if !is_bind {
-        whole["volumes"][source] = json!({ "name": source, "external": true });
+        model_or_definition["volumes"][source] = json!({ "name": source, "external": true });
     }
-    let Some(service) = whole.pointer_mut(pointer) else { return };
+    let Some(service) = model_or_definition.pointer_mut(service_pointer) else { return };
     let mut mounts = service["volumes"].as_array().cloned().unwrap_or_default();
     let is_there =
         |mount: &Value| clean(&plain(mount["target"].as_str().unwrap_or_default())) == target;

@@ -62,10 +62,10 @@ pub fn uses(model: Model<'_>, name: &str) -> Vec<FileUse> {
 }
 
 /// Sets the path of the plain text in the entry at `pointer`, or removes it for `None`.
-pub fn enter(model: &mut Value, pointer: &str, opened: Option<&str>) {
+pub fn enter(model: &mut Value, pointer: &str, plain_path: Option<&str>) {
     if let Some(Value::Object(entry)) = model.pointer_mut(pointer) {
         entry.remove(OPENED);
-        entry.extend(opened.map(|path| (OPENED.to_owned(), escaped(path))));
+        entry.extend(plain_path.map(|path| (OPENED.to_owned(), escaped(path))));
     }
 }
 

@@ -48,17 +48,15 @@ impl Export {
         remote: Option<&str>,
         mounted: impl Iterator<Item = &'p String>,
     ) -> Result<BTreeSet<String>, Problem> {
-        // `large` has the mounted paths with LFS files, and `first` one such file to name in an
-        // error.
-        let (mut large, mut first) = (BTreeSet::new(), None);
-        let known = self.without_pointers.borrow();
+        let (mut paths_with_lfs, mut first_lfs_file) = (BTreeSet::new(), None);
+        let without_pointers = self.without_pointers.borrow();
         for path in mounted {
             // This tries the checkout filters below the path, so that the next check knows which
             // fail.
             self.filters.probe(git, Path::new(path))?;
             self.check_available(path)?;
             self.refuse_submodule(Path::new(path))?;
-            if self.listing.entry(path).is_some_and(|it| known.contains(it.oid)) {
+            if self.listing.entry(path).is_some_and(|it| without_pointers.contains(it.oid)) {
                 continue;
             }
             if let Some(file) = self.first_lfs_pointer(git, path)? {
@@ -66,17 +64,17 @@ impl Export {
                 if self.listing.submodule_of(&file).is_some() {
                     return Err(Unsupported::LargeFile(file).problem());
                 }
-                large.insert(path.clone());
-                first.get_or_insert(file);
+                paths_with_lfs.insert(path.clone());
+                first_lfs_file.get_or_insert(file);
             }
         }
-        if let Some(file) = first.filter(|_| !git::worktree::lfs::is_available(git)) {
+        if let Some(file) = first_lfs_file.filter(|_| !git::worktree::lfs::is_available(git)) {
             return Err(Unsupported::LargeFile(file).problem());
         }
-        if let Some(remote) = remote.filter(|_| !large.is_empty()) {
-            git::worktree::lfs::fetch(git, remote, &self.commit.id, &large)?;
+        if let Some(remote) = remote.filter(|_| !paths_with_lfs.is_empty()) {
+            git::worktree::lfs::fetch(git, remote, &self.commit.id, &paths_with_lfs)?;
         }
-        Ok(large)
+        Ok(paths_with_lfs)
     }
 
     /// Spares [`Export::prepare_mounts`] the search for LFS files in the files and folders with these ids.

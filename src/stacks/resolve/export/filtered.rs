@@ -34,9 +34,9 @@ pub(super) struct Filters {
 }
 
 impl Filters {
-    /// Creates the filters of the tree object `tree`, which is exported at `root`.
-    pub(super) fn new(root: &Path, tree: &str, listing: Arc<Listing>) -> Filters {
-        let (root, tree) = (root.to_path_buf(), tree.to_owned());
+    /// Creates the filters of a git tree that is exported at `root`.
+    pub(super) fn new(root: &Path, tree_id: &str, listing: Arc<Listing>) -> Filters {
+        let (root, tree) = (root.to_path_buf(), tree_id.to_owned());
         let (done, failed) = (RefCell::default(), RefCell::default());
         Filters { root, tree, listing, in_use: Cell::new(false), done, failed }
     }

@@ -43,26 +43,25 @@ impl HostContent {
     /// Finds the host's version of each file that the export must treat as untracked, by its path
     /// in the repository.
     ///
-    /// `formerly_tracked` names the files that the target untracks. `earlier` is the stored list,
-    /// which is empty in the export for the target itself. Of that list, only files that are named
-    /// like YAML or env files count, since compose may read those.
+    /// `stored_files` is empty in the export for the target itself. Of that list, only files that
+    /// are named like YAML or env files count, since compose may read those.
     ///
     /// # Errors
     /// When git cannot be run.
     pub(crate) fn of(
         git: &Git<'_>,
-        formerly_tracked: &FormerlyTracked,
-        earlier: &FormerlyTrackedFiles,
+        untracked_by_target: &FormerlyTracked,
+        stored_files: &FormerlyTrackedFiles,
     ) -> Result<BTreeMap<PathBuf, HostContent>, Problem> {
         let mut contents = BTreeMap::new();
-        for (path, file) in earlier.iter().filter(|(path, _)| is_yaml_or_env(path)) {
+        for (path, file) in stored_files.iter().filter(|(path, _)| is_yaml_or_env(path)) {
             let saved = file.saved_in.as_ref().map(|commit| git.content_at(commit, path));
             // Saved work expires. If the saved version is gone, a rollback keeps the present file.
             let content = saved.transpose()?.flatten();
             contents.insert(path.into(), content.map_or(HostContent::InPlace, HostContent::Saved));
         }
         contents.extend(
-            formerly_tracked.leaving.iter().map(|path| (path.into(), HostContent::InPlace)),
+            untracked_by_target.leaving.iter().map(|path| (path.into(), HostContent::InPlace)),
         );
         Ok(contents)
     }

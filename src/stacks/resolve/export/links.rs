@@ -28,8 +28,7 @@ enum Destination {
     Outside {
         /// The responsible link, as a path of the repository.
         link: PathBuf,
-        /// The resulting path on the host.
-        to: PathBuf,
+        host_path: PathBuf,
     },
 }
 
@@ -37,7 +36,7 @@ enum Destination {
 #[derive(Debug)]
 pub struct Links {
     top: PathBuf,
-    copy: PathBuf,
+    export_root: PathBuf,
     placeholders: PathBuf,
     /// The target of each link, by the link's path.
     targets: BTreeMap<PathBuf, PathBuf>,
@@ -47,12 +46,18 @@ pub struct Links {
 }
 
 impl Links {
-    /// Creates an empty set for the working tree `top`, which is exported at `copy` in `space`.
-    pub fn new(top: &Path, copy: &Path, space: &Path) -> Links {
-        // `space` mirrors the root of the host, which has no entry of this name.
-        let placeholders = space.join("renew~outside");
-        let (top, copy) = (top.to_path_buf(), copy.to_path_buf());
-        Links { top, copy, placeholders, targets: BTreeMap::new(), escaping: RefCell::default() }
+    /// Creates an empty set.
+    pub fn new(top: &Path, export_root: &Path, mirror_root: &Path) -> Links {
+        // The root of the host has no entry of this name, so its mirror has none either.
+        let placeholders = mirror_root.join("renew~outside");
+        let (top, export_root) = (top.to_path_buf(), export_root.to_path_buf());
+        Links {
+            top,
+            export_root,
+            placeholders,
+            targets: BTreeMap::new(),
+            escaping: RefCell::default(),
+        }
     }
 
     /// Adds the links of a commit.
@@ -83,16 +88,16 @@ impl Links {
         let later = self.targets.range(folder.to_path_buf()..).map(|(link, _)| link);
         let below = later.take_while(|link| link.starts_with(folder));
         let mut escaping = self.escaping.borrow_mut();
-        for link in
-            below.filter(|it| it.parent() == Some(folder) && !self.copy.join(it).is_symlink())
+        for link in below
+            .filter(|it| it.parent() == Some(folder) && !self.export_root.join(it).is_symlink())
         {
             match self.destination(link) {
-                Destination::Inside(path) => beneath.link(link, &self.copy.join(path))?,
-                Destination::Outside { to, .. } => {
+                Destination::Inside(path) => beneath.link(link, &self.export_root.join(path))?,
+                Destination::Outside { host_path, .. } => {
                     // The placeholder is named by the link's index in `escaping`. It exists only if
                     // the link leads to a file on the host.
                     let place = self.placeholders.join(escaping.len().to_string());
-                    if to.is_file() {
+                    if host_path.is_file() {
                         Files::OWN.write(&place, b"")?;
                     }
                     beneath.link(link, &place)?;
@@ -147,7 +152,7 @@ impl Links {
     pub fn inside(&self, path: &Path) -> Result<PathBuf, Problem> {
         match self.destination(path) {
             Destination::Inside(real) => Ok(real),
-            Destination::Outside { link, to } => Err(leads_outside(&link, &to)),
+            Destination::Outside { link, host_path } => Err(leads_outside(&link, &host_path)),
         }
     }
 
@@ -155,7 +160,7 @@ impl Links {
     pub fn on_host(&self, path: &Path) -> PathBuf {
         match self.destination(path) {
             Destination::Inside(real) => self.top.join(real),
-            Destination::Outside { to, .. } => to,
+            Destination::Outside { host_path, .. } => host_path,
         }
     }
 
@@ -172,10 +177,10 @@ impl Links {
     ) -> Result<(), Problem> {
         for path in named.difference(mounted) {
             let Ok(path) = path.strip_prefix(&self.top) else { continue };
-            if let Destination::Outside { link, to } = self.destination(path)
-                && to.is_file()
+            if let Destination::Outside { link, host_path } = self.destination(path)
+                && host_path.is_file()
             {
-                return Err(leads_outside(&link, &to));
+                return Err(leads_outside(&link, &host_path));
             }
         }
         Ok(())
@@ -185,7 +190,8 @@ impl Links {
     /// `opened`, or else one that its error `message` mentions.
     pub fn escape_problem(&self, opened: &BTreeSet<String>, message: &str) -> Option<Problem> {
         let escaping = self.escaping.borrow();
-        let mentioned = || escaping.iter().find(|link| mentions(message, &self.copy.join(link)));
+        let mentioned =
+            || escaping.iter().find(|link| mentions(message, &self.export_root.join(link)));
         let link = opened.first().or_else(mentioned)?;
         self.inside(Path::new(link)).err()
     }
@@ -199,61 +205,62 @@ fn mentions(message: &str, path: &Path) -> bool {
     })
 }
 
-/// Follows a path in the working tree `top`. `target_of` returns the target of a link.
+/// Follows a path in the working tree `top`.
 fn follow(
     path: &Path,
     top: &Path,
-    mut target_of: impl FnMut(&Path) -> Option<PathBuf>,
+    mut link_target: impl FnMut(&Path) -> Option<PathBuf>,
 ) -> Destination {
-    // `here` is the path walked so far, and `ahead` a stack of the components still to walk. `link`
-    // is the last link passed, which is blamed if the walk leaves the tree.
-    let (mut here, mut ahead) = (PathBuf::new(), Vec::new());
-    let mut link = path.to_path_buf();
+    // The last link passed is blamed if the walk leaves the tree.
+    let (mut walked, mut remaining) = (PathBuf::new(), Vec::new());
+    let mut last_link = path.to_path_buf();
     let mut n_links = 0;
-    push_components(path, &mut ahead);
-    while let Some(part) = ahead.pop() {
+    push_components(path, &mut remaining);
+    while let Some(part) = remaining.pop() {
         if part == ".." {
-            if !here.pop() {
-                return escape(link, &top.join(".."), &ahead);
+            if !walked.pop() {
+                return escape(last_link, &top.join(".."), &remaining);
             }
             continue;
         }
-        here.push(&part);
-        if here == OsStr::new(".git") {
-            return escape(link, &top.join(here), &ahead);
+        walked.push(&part);
+        if walked == OsStr::new(".git") {
+            return escape(last_link, &top.join(walked), &remaining);
         }
-        let Some(target) = target_of(&here) else { continue };
-        link.clone_from(&here);
+        let Some(target) = link_target(&walked) else { continue };
+        last_link.clone_from(&walked);
         n_links += 1;
-        here.pop();
+        walked.pop();
         if n_links > LINKS_MAX {
-            return escape(link.clone(), &top.join(link), &ahead);
+            return escape(last_link.clone(), &top.join(last_link), &remaining);
         }
         // An absolute target in the tree restarts the walk at the root. A relative one goes on from
         // the folder of the link.
         let within = match target.strip_prefix(top) {
             Ok(within) => {
-                here.clear();
+                walked.clear();
                 within
             }
-            Err(_) if target.is_absolute() => return escape(link, &target, &ahead),
+            Err(_) if target.is_absolute() => return escape(last_link, &target, &remaining),
             Err(_) => &target,
         };
-        push_components(within, &mut ahead);
+        push_components(within, &mut remaining);
     }
-    Destination::Inside(here)
+    Destination::Inside(walked)
 }
 
-/// The destination of a path that leaves the tree for `to`, with the components `ahead` left over.
-fn escape(link: PathBuf, to: &Path, ahead: &[OsString]) -> Destination {
-    let to = ahead.iter().rev().fold(to.to_path_buf(), |to, part| to.join(part));
-    Destination::Outside { link, to }
+/// The destination of a path that leaves the tree for `host_path`, with the `remaining` components
+/// appended.
+fn escape(link: PathBuf, host_path: &Path, remaining: &[OsString]) -> Destination {
+    let host_path =
+        remaining.iter().rev().fold(host_path.to_path_buf(), |path, part| path.join(part));
+    Destination::Outside { link, host_path }
 }
 
-/// Pushes the components of `path` on the stack `ahead`, with the first one on top.
-fn push_components(path: &Path, ahead: &mut Vec<OsString>) {
+/// Pushes the components of `path` on the stack `remaining`, with the first one on top.
+fn push_components(path: &Path, remaining: &mut Vec<OsString>) {
     let parts = path.components().rev();
-    ahead.extend(parts.filter_map(|part| match part {
+    remaining.extend(parts.filter_map(|part| match part {
         Component::Normal(name) => Some(name.to_owned()),
         Component::ParentDir => Some("..".into()),
         Component::CurDir | Component::RootDir | Component::Prefix(_) => None,
@@ -274,11 +281,11 @@ fn canonical_target(target: &Path, top: &Path) -> PathBuf {
     }
 }
 
-fn leads_outside(link: &Path, to: &Path) -> Problem {
-    let (link, to) = (link.display(), to.display());
+fn leads_outside(link: &Path, host_path: &Path) -> Problem {
+    let (link, host_path) = (link.display(), host_path.display());
     Problem::setup(
         Cause::LeadsOutside,
-        format!("the service needs {link}, which leads out of the working tree to {to}"),
+        format!("the service needs {link}, which leads out of the working tree to {host_path}"),
         "keep the file in the repository; an env file from elsewhere can be named in `env_file` \
          of the service in renew.json",
     )
@@ -326,7 +333,9 @@ mod tests {
         for (path, expected) in cases {
             let expected = match expected {
                 Ok(inside) => Destination::Inside(inside.into()),
-                Err((link, to)) => Destination::Outside { link: link.into(), to: to.into() },
+                Err((link, host_path)) => {
+                    Destination::Outside { link: link.into(), host_path: host_path.into() }
+                }
             };
             assert_eq!(
                 follow(Path::new(path), Path::new("/srv/tree"), target_of),

@@ -20,20 +20,20 @@ use crate::sys::threads::mutex::locked;
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
 pub struct Surroundings {
-    /// The root of the mirror.
-    space: PathBuf,
+    mirror_root: PathBuf,
     /// The paths of the host that were relinked, each with its real path.
     aliases: Mutex<BTreeMap<PathBuf, PathBuf>>,
 }
 
 impl Surroundings {
-    /// Creates the ancestors of `top` in `space`, with links to their other entries. A folder that
-    /// cannot be listed gets no links; compose then reports the missing file.
+    /// Creates the ancestors of `top` in `mirror_root`, with links to their other entries. A folder
+    /// that cannot be listed gets no links; compose then reports the missing file.
     ///
     /// # Errors
     /// The errors of mkdir(2) and symlink(2).
-    pub fn make(space: &Path, top: &Path) -> io::Result<Surroundings> {
-        let surroundings = Surroundings { space: space.to_path_buf(), aliases: Mutex::default() };
+    pub fn make(mirror_root: &Path, top: &Path) -> io::Result<Surroundings> {
+        let surroundings =
+            Surroundings { mirror_root: mirror_root.to_path_buf(), aliases: Mutex::default() };
         let place = surroundings.place(top);
         if let Some(above) = place.parent() {
             Files::OWN.create_dirs(above)?;
@@ -99,35 +99,35 @@ impl Surroundings {
 
     /// The path in the mirror that corresponds to an absolute path of the host.
     pub fn place(&self, path: &Path) -> PathBuf {
-        self.space.join(path.strip_prefix("/").unwrap_or(path))
+        self.mirror_root.join(path.strip_prefix("/").unwrap_or(path))
     }
 
     /// Like [`Surroundings::place`], but keeps the spelling, so that [`Surroundings::to_host`]
     /// restores it exactly.
     pub fn place_text(&self, absolute: &str) -> String {
-        format!("{}{absolute}", self.space.display())
+        format!("{}{absolute}", self.mirror_root.display())
     }
 
     /// The reverse of [`Surroundings::place`]. A path of the host stays as it is.
     pub fn to_host_path(&self, path: &Path) -> PathBuf {
-        Path::new("/").join(path.strip_prefix(&self.space).unwrap_or(path))
+        Path::new("/").join(path.strip_prefix(&self.mirror_root).unwrap_or(path))
     }
 
     /// Replaces the paths of the mirror in `text` with those of the host.
     pub fn to_host(&self, text: &str) -> String {
-        strip_folder(text, &self.space.to_string_lossy())
+        strip_folder(text, &self.mirror_root.to_string_lossy())
     }
 
     /// Like [`Surroundings::to_host`], for the JSON of a model, in which compose doubles each `$`.
     pub fn to_host_in_model(&self, json: &str) -> String {
-        let quoted = Value::from(self.space.to_string_lossy().replace('$', "$$")).to_string();
+        let quoted = Value::from(self.mirror_root.to_string_lossy().replace('$', "$$")).to_string();
         strip_folder(json, quoted.trim_matches('"'))
     }
 }
 
-/// Removes the prefix `space` from the paths in `text`. The folder itself becomes `/`.
-fn strip_folder(text: &str, space: &str) -> String {
-    text.replace(&format!("{space}/"), "/").replace(space, "/")
+/// Removes the prefix `mirror_root` from the paths in `text`. The folder itself becomes `/`.
+fn strip_folder(text: &str, mirror_root: &str) -> String {
+    text.replace(&format!("{mirror_root}/"), "/").replace(mirror_root, "/")
 }
 
 #[cfg(test)]
@@ -141,13 +141,13 @@ mod tests {
     fn paths_above_the_repository_lead_where_they_lead_from_it() {
         let dir = tempfile::tempdir().unwrap();
         let host = real(dir.path());
-        let (top, space) = (host.join("a/b/repo"), host.join("$pace"));
-        for folder in [&top, &space, &host.join("a/b/beside"), &host.join("outside")] {
+        let (top, mirror_root) = (host.join("a/b/repo"), host.join("$pace"));
+        for folder in [&top, &mirror_root, &host.join("a/b/beside"), &host.join("outside")] {
             fs::create_dir_all(folder).unwrap();
         }
         fs::write(host.join("outside/app.env"), "A=1").unwrap();
         fs::write(host.join("a/b/beside/x"), "2").unwrap();
-        let surroundings = Surroundings::make(&space, &top).unwrap();
+        let surroundings = Surroundings::make(&mirror_root, &top).unwrap();
         let copy = surroundings.place(&top);
         assert!(!copy.exists(), "the copy is for others to make");
         fs::create_dir(&copy).unwrap();
@@ -158,7 +158,7 @@ mod tests {
             let on_host = surroundings.to_host(&place.to_string_lossy());
             assert_eq!(fs::read_to_string(on_host).unwrap(), content);
         }
-        let shown = space.display().to_string();
+        let shown = mirror_root.display().to_string();
         assert_eq!(
             surroundings.to_host(&format!("no {shown}/srv/x, nor {shown}")),
             "no /srv/x, nor /"

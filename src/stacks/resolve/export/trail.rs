@@ -13,15 +13,14 @@ use crate::git::{EntryKind, Listing};
 #[derive(Default)]
 pub struct Trail {
     paths: RefCell<BTreeSet<String>>,
-    /// True if the stack may depend on any path.
-    has_all: Cell<bool>,
+    depends_on_all_paths: Cell<bool>,
 }
 
 impl Trail {
     /// Begins the trail of another stack.
     pub fn clear(&self) {
         self.paths.take();
-        self.has_all.set(false);
+        self.depends_on_all_paths.set(false);
     }
 
     /// Notes a path and the folders on its way.
@@ -38,12 +37,12 @@ impl Trail {
 
     /// Notes that any path may have been looked up.
     pub fn note_all(&self) {
-        self.has_all.set(true);
+        self.depends_on_all_paths.set(true);
     }
 
     /// Returns true if any path may have been looked up.
-    pub fn has_all(&self) -> bool {
-        self.has_all.get()
+    pub fn depends_on_all_paths(&self) -> bool {
+        self.depends_on_all_paths.get()
     }
 
     /// The noted paths, and the `.gitattributes` beside each, which may make git convert a file.

@@ -94,9 +94,16 @@ struct Part {
     has_own_variables: bool,
     /// The files that set its variables; the last one wins.
     env_files: Vec<PathBuf>,
-    /// For `extends`: the compose service that is the template, and the one that extends it. Only
-    /// the template is followed then. With `None`, all compose services in the files are.
-    template: Option<(String, String)>,
+    /// Set for `extends`, where only the template is followed. With `None`, all compose services in
+    /// the files are.
+    template: Option<Template>,
+}
+
+/// A compose service that another one extends.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Template {
+    name: String,
+    needed_by: String,
 }
 
 /// The variables of a stack, as far as they can be told without compose.
@@ -204,7 +211,7 @@ impl FileScan<'_> {
                 // The files of a template count for the compose service that extends it.
                 let needed_by = match &part.template {
                     None => name,
-                    Some((used, needed_by)) if used == name => needed_by,
+                    Some(template) if template.name == *name => &template.needed_by,
                     Some(_) => continue,
                 };
                 for key in ["env_file", "label_file"] {
@@ -236,7 +243,8 @@ impl FileScan<'_> {
         if part.has_own_variables && template_name.contains('$') {
             (self.on_lead)(Lead::Unknown);
         }
-        let template = Some((plain(template_name), needed_by.to_owned()));
+        let template =
+            Some(Template { name: plain(template_name), needed_by: needed_by.to_owned() });
         let Some(file) = extends["file"].as_str() else {
             return vec![Part { template, ..part.clone() }];
         };
@@ -285,8 +293,8 @@ impl FileScan<'_> {
     }
 
     /// Records the paths that `name` may refer to, and returns those that are files. There can be
-    /// several, because versions of compose differ in the base of a relative path. `user` is the
-    /// compose service that needs the file, or empty for all.
+    /// several, because versions of compose differ in the base of a relative path. An empty
+    /// `needed_by` stands for all compose services.
     fn reach(
         &self,
         part: &Part,
@@ -339,10 +347,9 @@ impl FileScan<'_> {
 
     /// Lets compose parse the files of `parts` that are not in `texts`.
     fn load_documents(&self, parts: &[Part], texts: &mut Texts) -> Result<Parsing, Problem> {
-        // Build the dummy compose file, with one numbered `x-` key for each YAML document. `keys`
-        // has the file that each number belongs to.
+        // Build the dummy compose file, with one numbered `x-` key for each YAML document.
         let mut yaml = format!("{}\nservices: {{one: {{image: one}}}}\n", self.name_line());
-        let mut keys = Vec::new();
+        let mut files_by_number = Vec::new();
         for part in parts {
             for file in &part.files {
                 let key = (file.clone(), part.has_own_variables);
@@ -359,17 +366,20 @@ impl FileScan<'_> {
                 }
                 let text = if part.has_own_variables { escape_dollars(&text) } else { text };
                 for document in documents(&text) {
-                    yaml.push_str(&format!("{KEY_PREFIX}{}:\n -\n{document}\n", keys.len()));
-                    keys.push(key.clone());
+                    yaml.push_str(&format!(
+                        "{KEY_PREFIX}{}:\n -\n{document}\n",
+                        files_by_number.len()
+                    ));
+                    files_by_number.push(key.clone());
                 }
             }
         }
-        if keys.is_empty() {
+        if files_by_number.is_empty() {
             return Ok(Parsing::Done);
         }
         let copy = TempFile::write(self.temp, "texts.yaml", yaml.as_bytes())?;
         let output = self.run_config(&copy)?;
-        for (number, key) in keys.into_iter().enumerate() {
+        for (number, key) in files_by_number.into_iter().enumerate() {
             let Some(parsed) = output[format!("{KEY_PREFIX}{number}")].as_array() else {
                 return Ok(Parsing::Failed(copy));
             };

@@ -86,15 +86,14 @@ impl Resolver<'_> {
         for _ in 0..SCANS_MAX {
             let files = self.checked_files(export, spec, &detour.scope)?;
             // Two kinds of paths would lead compose to the old files in the working tree: those
-            // through a link of the host, and absolute ones (`bypassed`). Both are pointed at the
-            // export. The second kind is handled only if this scan has found other files than the
-            // last.
+            // through a link of the host, and absolute ones. Both are pointed at the export. The
+            // second kind is handled only if this scan has found other files than the last.
             let is_relinked = follows_links && needed::follow_host_links(export, &files)?;
-            let bypassed = needed::bypassed(export, &files);
-            let is_redirected = files != last_files && !bypassed.is_empty();
+            let absolute_paths = needed::bypassed(export, &files);
+            let is_redirected = files != last_files && !absolute_paths.is_empty();
             if is_redirected {
-                needed::redirect(export, &files, &bypassed)?;
-                detour.add(&bypassed, export.surroundings(), self.temp())?;
+                needed::redirect(export, &files, &absolute_paths)?;
+                detour.add(&absolute_paths, export.surroundings(), self.temp())?;
             }
             // Write the missing files. If this round has changed nothing, the list is complete.
             if !needed::supply(export, self.git, &files)? && !is_redirected && !is_relinked {

@@ -42,8 +42,7 @@ pub(super) struct WrittenMemory {
     inputs: BTreeSet<String>,
     /// For each service, the fingerprints of the [`Conflict`]s that an operator has accepted.
     consents: BTreeMap<String, BTreeSet<String>>,
-    /// For each service, the files that it lists under `git_wins`.
-    configurations: BTreeMap<String, BTreeSet<String>>,
+    git_wins_by_service: BTreeMap<String, BTreeSet<String>>,
     /// The files in writable mounts that this pass has added, or replaced with another version. What a
     /// container writes there before the change is verified belongs to that version, and must not
     /// keep a rollback from restoring the old version.
@@ -99,7 +98,7 @@ impl TreeDiff<'_> {
 
     /// Notes the files that a service lists under `git_wins`.
     pub fn learn_git_wins(&self, service: &str, files: BTreeSet<String>) {
-        self.memory.borrow_mut().written.configurations.insert(service.to_owned(), files);
+        self.memory.borrow_mut().written.git_wins_by_service.insert(service.to_owned(), files);
     }
 
     /// Returns true if a tracked file outside all known writable mounts was changed on the host, so
@@ -136,8 +135,8 @@ impl TreeDiff<'_> {
     }
 
     fn git_wins(&self, service: &str, path: &str) -> bool {
-        let configurations = &self.memory.borrow().written.configurations;
-        configurations.get(service).is_some_and(|all| all.contains(path))
+        let git_wins_by_service = &self.memory.borrow().written.git_wins_by_service;
+        git_wins_by_service.get(service).is_some_and(|all| all.contains(path))
     }
 
     /// Compares the working tree with an earlier `commit`. The written files are marked, and all are
@@ -161,11 +160,11 @@ impl TreeDiff<'_> {
         changes.iter().any(|change| change.path == path && change.written.is_some())
     }
 
-    /// Returns true if the consent with the fingerprint `accepted` is used up, because this pass
-    /// has replaced its file.
-    pub fn has_used(&self, accepted: &str) -> bool {
+    /// Returns true if the consent with this fingerprint is used up, because this pass has replaced
+    /// its file.
+    pub fn has_used(&self, fingerprint: &str) -> bool {
         let replaced = &self.memory.borrow().written.replaced;
-        replaced.iter().any(|path| accepted.starts_with(&fingerprint_prefix(path)))
+        replaced.iter().any(|path| fingerprint.starts_with(&fingerprint_prefix(path)))
     }
 
     /// Lists the paths in which the working tree differs from a `commit`, which need not be the

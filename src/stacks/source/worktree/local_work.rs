@@ -50,21 +50,25 @@ impl Worktree<'_> {
         }
     }
 
-    /// Describes, in at most one note, what a checkout of `moving` would save. `used` has the paths
-    /// of the service whose files these are, and is `None` for files that no service uses.
-    fn preview_saved_work(&self, moving: Vec<&Move>, used: Option<&UsedPaths>) -> Vec<String> {
+    /// Describes, in at most one note, what a checkout of `moving` would save. `service_paths` is
+    /// `None` for files that no service uses.
+    fn preview_saved_work(
+        &self,
+        moving: Vec<&Move>,
+        service_paths: Option<&UsedPaths>,
+    ) -> Vec<String> {
         let (from, target) = (&self.position(), &self.choice.target);
         let moves = Moves { from, target, moving, staying: Vec::new(), save_as: "" };
         let mut work = match git::worktree::stash::local_work(self.git, &moves) {
             Ok(work) => work,
             Err(problem) => return vec![problem.message.clone()],
         };
-        if used.is_some() {
+        if service_paths.is_some() {
             // Local commits are reported once, with the paths that no service uses.
             work.commits.clear();
         }
         let top = self.git.top().display();
-        let mounted_by = mounting(used, &work.edited);
+        let mounted_by = mounting(service_paths, &work.edited);
         let Some(what) = describe(&work, &mounted_by) else { return Vec::new() };
         vec![format!("{what} in {top}: a sync puts that aside, as refs/renew/saved/…")]
     }

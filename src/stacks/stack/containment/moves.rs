@@ -31,28 +31,28 @@ struct LinksAfter {
     /// The absolute paths that the checkout replaces, with everything below them.
     replaced: BTreeSet<PathBuf>,
     /// The targets of the commit's links, by absolute path.
-    of_commit: BTreeMap<PathBuf, PathBuf>,
+    new_link_targets: BTreeMap<PathBuf, PathBuf>,
 }
 
 /// Refuses a checkout of `commit` that would lead an existing mount of a contained service to a
-/// place which `contained.allow` does not list. `moving` has the paths that the checkout would
-/// replace. Asks git and the engine only if a link or a submodule is among them.
+/// place which `contained.allow` does not list. Asks git and the engine only if a link or a
+/// submodule is among the moves.
 ///
 /// # Errors
 /// Fails with `not_allowed` for such a mount, or if git or the engine fails.
 pub fn refuse_redirected_mounts(
     tree: &Worktree<'_>,
     commit: &Commit,
-    moving: &[&Move],
+    moves: &[&Move],
 ) -> Result<(), Problem> {
     let (git, top) = (tree.git, tree.git.top());
     // `here()` lists the services that run on this host.
     if tree.config.here().all(|service| service.contained.is_none())
-        || !moving.iter().any(|one| one.may_change_links() || top.join(&one.path).is_symlink())
+        || !moves.iter().any(|one| one.may_change_links() || top.join(&one.path).is_symlink())
     {
         return Ok(());
     }
-    let (links, mounts) = (LinksAfter::read(git, commit, moving)?, host_mounts(tree)?);
+    let (links, mounts) = (LinksAfter::read(git, commit, moves)?, host_mounts(tree)?);
     // Find the service of each compose project in the records, the services' state files.
     let mut owners = BTreeMap::new();
     for name in tree.config.here().map(|service| service.name.as_str()) {
@@ -78,7 +78,7 @@ pub fn refuse_redirected_mounts(
                 other.project == mount.project || owners.get(&other.project) == Some(&name)
             });
             let writable = of_service.filter(|other| other.writable);
-            contained.written = writable.map(|other| real(&other.source)).collect();
+            contained.writable_folders = writable.map(|other| real(&other.source)).collect();
             let Some(path) = links.redirected(&mount.source, &contained) else { continue };
             // Judge the new destination as if a compose file asked to mount it.
             let mut asked = BTreeSet::new();
@@ -98,13 +98,13 @@ impl LinksAfter {
         let listing = git::objects::tree::list(git, &commit.tree)?;
         let mut links: Vec<_> = listing.entries().collect();
         links.retain(|entry| entry.kind == EntryKind::Link && entry.size <= PATH_BYTES_MAX as u64);
-        let mut of_commit = BTreeMap::new();
+        let mut new_link_targets = BTreeMap::new();
         git.contents(&links, |entry, text| {
-            of_commit.insert(git.top().join(entry.path), OsStr::from_bytes(text).into());
+            new_link_targets.insert(git.top().join(entry.path), OsStr::from_bytes(text).into());
             Ok::<(), Problem>(())
         })?;
         let replaced = moving.iter().map(|one| git.top().join(&one.path)).collect();
-        Ok(LinksAfter { replaced, of_commit })
+        Ok(LinksAfter { replaced, new_link_targets })
     }
 
     /// Follows `source` through the links as they will be, and returns the path to judge: the first
@@ -124,8 +124,8 @@ impl LinksAfter {
         });
         let mut changed: BTreeSet<&PathBuf> = old_way.iter().chain(&new_way).collect();
         changed.retain(|entry| entry.read_link().ok() != self.target_of(entry));
-        let replaceable = new_way.iter().find(|entry| contained.is_below_written(entry));
-        // `end` is `None` if the new links cannot be followed to an end, as in a loop.
+        let replaceable = new_way.iter().find(|entry| contained.is_below_writable(entry));
+        // The new links may have no end, as in a loop.
         match (changed.len(), end) {
             (0, _) => None,
             (1, Some(end)) => Some(replaceable.cloned().unwrap_or(end)),
@@ -137,7 +137,7 @@ impl LinksAfter {
     /// The target that the link at `entry` has after the checkout. `None` if it is no link then.
     fn target_of(&self, entry: &Path) -> Option<PathBuf> {
         match entry.ancestors().any(|above| self.replaced.contains(above)) {
-            true => self.of_commit.get(entry).cloned(),
+            true => self.new_link_targets.get(entry).cloned(),
             false => entry.read_link().ok(),
         }
     }
@@ -164,9 +164,9 @@ fn host_mounts(tree: &Worktree<'_>) -> Result<Vec<HostMount>, Problem> {
     Ok(mounts)
 }
 
-/// Words the refusal. `asked` is the forbidden access that `mount` would give after the checkout.
-fn not_allowed(service: &str, mount: &HostMount, asked: &BTreeSet<Ask>) -> Problem {
-    let ask = asked.iter().map(Ask::to_string).collect::<Vec<_>>().join(", ");
+/// Words the refusal of the access that `mount` would give after the checkout.
+fn not_allowed(service: &str, mount: &HostMount, forbidden: &BTreeSet<Ask>) -> Problem {
+    let ask = forbidden.iter().map(Ask::to_string).collect::<Vec<_>>().join(", ");
     let (user, source) = (&mount.user, mount.source.display());
     Problem::new(
         Trouble::Refused,

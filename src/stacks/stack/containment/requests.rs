@@ -35,11 +35,10 @@ pub fn asked_for(
     // First note what all the stacks create, since using those resources is no request.
     stacks.iter().for_each(|stack| contained.learn(Model::new(&stack.model)));
     let mut asked: BTreeMap<String, BTreeSet<Ask>> = BTreeMap::new();
-    for TreeStack { model, reached, .. } in &stacks {
+    for TreeStack { model, outside_paths, .. } in &stacks {
         let model = Model::new(model);
         for (name, declared) in model.services() {
-            // `reached` has the paths outside git to which the stack's files and links lead.
-            let mut all = contained.asked(model, Some(reached), name);
+            let mut all = contained.asked(model, Some(outside_paths), name);
             // Having renew build an image is a request too.
             all.extend(builds::asked(service, name, declared));
             asked.entry(name.clone()).or_default().extend(all);

@@ -23,17 +23,17 @@ fn tree(dir: &Path) -> Contained {
     symlink("../../media", top.join("web/out")).unwrap();
     symlink(real(dir).join("run"), real(dir).join("var")).unwrap();
     Contained {
-        claimed: [].into(),
-        taken: [].into(),
+        claimed_volumes: [].into(),
+        foreign_projects: [].into(),
         allow: Vec::new(),
         has_scripts: false,
         closed: vec![top.join(".git"), top.join(".renew")],
         sockets: [real(dir).join("run/docker.sock"), "/no/such".into()],
-        own: BTreeSet::from(
+        own_resources: BTreeSet::from(
             ["volume p_v", "network p_default", "container p-db-1"].map(str::to_owned),
         ),
-        foreign: BTreeSet::new(),
-        written: BTreeSet::from([top.join("web/written")]),
+        foreign_resources: BTreeSet::new(),
+        writable_folders: BTreeSet::from([top.join("web/written")]),
         top,
     }
 }

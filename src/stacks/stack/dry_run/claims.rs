@@ -39,17 +39,17 @@ enum Wanted {
 }
 
 impl Claims {
-    /// Adds the claims of a stack, and warns of each that an earlier stack has too. `reading` has
-    /// the stack's files and its *stand-ins*, the values that were made up for unset variables. A
-    /// claim that contains a stand-in is left out, since its real value is unknown.
+    /// Adds the claims of a stack, and warns of each that an earlier stack has too. A claim that
+    /// contains a *stand-in*, a value that was made up for an unset variable, is left out, since
+    /// its real value is unknown.
     pub fn add(
         &mut self,
         service: &Service,
         reading: &Reading<'_>,
         model: Model<'_>,
     ) -> Vec<Diagnostic> {
-        // `clashes` has each port number that clashed so far, with the other stack that wants it.
-        let (mut warnings, mut claims, mut clashes) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut warnings, mut claims, mut clashed_ports) =
+            (Vec::new(), Vec::new(), BTreeSet::new());
         for (name, declared) in model.services() {
             // A compose service without containers claims nothing.
             if declared["scale"] == 0 || declared["deploy"]["replicas"] == 0 {
@@ -92,10 +92,10 @@ impl Claims {
             };
             // A range such as `8000-8010` gets one warning: stay silent if the port before this one
             // has clashed with the same stack.
-            if number.is_none_or(|it| !clashes.contains(&(&other.stack, it - 1))) {
+            if number.is_none_or(|it| !clashed_ports.contains(&(&other.stack, it - 1))) {
                 warnings.push(claim.warning(what, other, reading));
             }
-            clashes.extend(number.map(|it| (&other.stack, it)));
+            clashed_ports.extend(number.map(|it| (&other.stack, it)));
         }
         for (what, claim) in claims {
             self.0.entry(what).or_default().push(claim);
@@ -121,7 +121,7 @@ impl Claim {
         collides && (covers(&self.hosts, &other.hosts) || covers(&other.hosts, &self.hosts))
     }
 
-    /// Words the warning that `other` wants the same thing (`what`) as this claim.
+    /// Words the warning that `other` wants the same thing as this claim.
     fn warning(&self, what: &str, other: &Claim, reading: &Reading<'_>) -> Diagnostic {
         let (key, cause, value) = match &self.wanted {
             Wanted::Port(port) => ("ports", Cause::PortTaken, port.number.to_string()),

@@ -29,8 +29,7 @@ const TRIES_MAX: usize = 300;
 /// One stack, and what has been made up for it.
 pub(super) struct Reading<'a> {
     copy: &'a CloneCopy<'a>,
-    /// Finds the files that compose may open. Its `scope` has the arguments for compose: the
-    /// compose files, env files, profiles and project directory.
+    /// Finds the files that compose may open, and holds the arguments for compose.
     pub scan: FileScan<'a>,
     /// The texts of those files, as of the latest try.
     pub sources: Sources,
@@ -197,7 +196,7 @@ impl<'a> Reading<'a> {
         }
         let mut message =
             foreign::in_plain_words(&Vec::from_iter(error.split_whitespace()).join(" "));
-        let mut file = self.sources.blamed(error);
+        let mut file = self.sources.blamed_file(error);
         let mut line = foreign::line_number(error);
         // For broken YAML, blame the file that the error names, or else the first that compose
         // cannot parse by itself. For other errors, look for the key or value that they mention.
@@ -209,8 +208,8 @@ impl<'a> Reading<'a> {
             message.insert_str(0, prefix);
             file = Some(broken);
             line = Some(number);
-        } else if let Some((meant, scalar)) = self.sources.meant(error) {
-            file = Some(meant);
+        } else if let Some((blamed_file, scalar)) = self.sources.blamed_value(error) {
+            file = Some(blamed_file);
             line = Some(scalar.line);
         }
         // A key that this compose does not know may be valid for the version on the hosts.

@@ -25,16 +25,19 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    /// Reads the files of a stack. `stack_files` are the compose files that the stack is made of.
-    /// `others` are the further files that compose may open, such as included files and env files;
-    /// those that do not exist are skipped.
-    pub fn read(stack_files: &[PathBuf], others: impl Iterator<Item = PathBuf>) -> Sources {
+    /// Reads the files of a stack. Of the further files that compose may open, such as included
+    /// files and env files, those that do not exist are skipped.
+    pub fn read(
+        compose_files: &[PathBuf],
+        further_files: impl Iterator<Item = PathBuf>,
+    ) -> Sources {
         let mut sources = Sources::default();
-        let others = others.filter(|file| file.is_file() && !stack_files.contains(file));
-        for file in stack_files.iter().cloned().chain(others) {
+        let further_files =
+            further_files.filter(|file| file.is_file() && !compose_files.contains(file));
+        for file in compose_files.iter().cloned().chain(further_files) {
             let text = text_or_empty(&file, BYTES_MAX);
-            // One of the `others` counts as a compose file if its name ends like a YAML file.
-            if is_yaml(&file) || stack_files.contains(&file) {
+            // A further file counts as a compose file if its name ends like a YAML file.
+            if is_yaml(&file) || compose_files.contains(&file) {
                 sources.documents.push((file.clone(), Yaml::read(&text)));
             }
             sources.texts.push((file, text));
@@ -52,7 +55,7 @@ impl Sources {
 
     /// Returns the file whose path occurs in an error of compose. If several do, the one that comes
     /// last in the text wins, and then the longer path: `.env.prod` wins over `.env`.
-    pub fn blamed(&self, error: &str) -> Option<&Path> {
+    pub fn blamed_file(&self, error: &str) -> Option<&Path> {
         let files = self.texts.iter().map(|(file, _)| file.as_path());
         let named = files.filter(|file| blames_file(error, &file.to_string_lossy()));
         named.max_by_key(|file| (error.rfind(&*file.to_string_lossy()), file.as_os_str().len()))
@@ -63,9 +66,9 @@ impl Sources {
     ///
     /// - By keys: `services.web.ports must be a list` is about the `ports` of `web`.
     /// - By value: an error that ends in `8o80` is about the only value that contains `8o80`.
-    pub fn meant(&self, error: &str) -> Option<(&Path, &Scalar)> {
+    pub fn blamed_value(&self, error: &str) -> Option<(&Path, &Scalar)> {
         // If the error names a file, search only that file.
-        let blamed = self.blamed(error);
+        let blamed = self.blamed_file(error);
         let candidates = || self.scalars().filter(|(file, _)| blamed.is_none_or(|it| it == *file));
         // An error may repeat only a part of a value, such as `data` of `data:/var/lib/db`.
         let is_in_error = |it: &Scalar| it.value.split(':').any(|part| mentions(error, part));

@@ -38,7 +38,7 @@ struct StandIn {
     value: String,
     /// The values to try if compose rejects this one, taken from the end. `None` if the place of
     /// the variable demands this very value, such as `tcp` for a `protocol`.
-    others: Option<Vec<String>>,
+    alternatives: Option<Vec<String>>,
 }
 
 impl StandIns {
@@ -68,7 +68,7 @@ impl StandIns {
         for (index, name) in all.iter().enumerate().skip(known.len()) {
             let guess = guessed.iter().find(|(it, _)| it == name).map(|(_, it)| it.clone());
             let stand_in = match uses(name, sources).find_map(|it| word_for(name, it, sources)) {
-                Some(word) => StandIn { value: word.to_owned(), others: None },
+                Some(word) => StandIn { value: word.to_owned(), alternatives: None },
                 None => StandIn::of_any_form(index, guess),
             };
             self.0.insert((*name).to_owned(), stand_in);
@@ -95,10 +95,10 @@ impl StandIns {
         let mut has_changed = false;
         for (_, stand_in) in self.0.iter_mut().filter(|(name, _)| suspects.contains(name)) {
             // If compose asks for a boolean, only `true` or `false` can help.
-            if stand_in.others.is_some() && wants_switch(error, &stand_in.value) {
-                *stand_in = StandIn { value: "true".to_owned(), others: None };
+            if stand_in.alternatives.is_some() && wants_switch(error, &stand_in.value) {
+                *stand_in = StandIn { value: "true".to_owned(), alternatives: None };
                 has_changed = true;
-            } else if let Some(next) = stand_in.others.as_mut().and_then(Vec::pop) {
+            } else if let Some(next) = stand_in.alternatives.as_mut().and_then(Vec::pop) {
                 stand_in.value = next;
                 has_changed = true;
             }
@@ -114,7 +114,7 @@ impl StandIns {
     /// Lists the variables whose stand-in occurs in a text. Fixed words such as `tcp` do not count,
     /// since a real value may have them too.
     fn quoted_in(&self, text: &str) -> impl Iterator<Item = &String> {
-        let made_up = self.0.iter().filter(|(_, it)| it.others.is_some());
+        let made_up = self.0.iter().filter(|(_, it)| it.alternatives.is_some());
         made_up
             .filter(move |(_, it)| text.contains(it.value.trim_start_matches('/')))
             .map(|(name, _)| name)
@@ -138,8 +138,8 @@ impl StandIn {
     fn of_any_form(index: usize, guess: Option<String>) -> StandIn {
         let (number, host) = (61_001 + index, 100 + index % 100);
         let forms = format!("{number} /{number} {number}s 127.62.0.{host} 73");
-        let others = Some(forms.rsplit(' ').map(str::to_owned).collect());
-        StandIn { value: guess.unwrap_or_else(|| number.to_string()), others }
+        let alternatives = Some(forms.rsplit(' ').map(str::to_owned).collect());
+        StandIn { value: guess.unwrap_or_else(|| number.to_string()), alternatives }
     }
 }
 
