@@ -149,7 +149,8 @@ impl Plan {
         // If the commit does not resolve, or the clock cannot tell whether an update window is
         // open, the target allows for that already. The veto (`LeftOut`) only supplies the error.
         // In a rollback, the run that started it has reported that error.
-        let unresolved = target.stacks.fallen_back.clone().or_else(|| target.clock_problem.clone());
+        let unresolved =
+            target.stacks.target_problem.clone().or_else(|| target.clock_problem.clone());
         vetoes.add(Source::Resolve, Extent::LeftOut, unresolved.filter(|_| !scope.is_rollback()));
         let gate = GateMemory::new(record.local_url_answered.clone());
         let snapshot = SnapshotProspect::new(scope, record, &seen);

@@ -104,14 +104,14 @@ impl Stacks {
                 }
             }
         }
-        let Stacks { env, fallen_back, renamed, .. } = self;
-        let (env, fallen_back, renamed) = (env.clone(), fallen_back.clone(), renamed.clone());
+        let Stacks { env, target_problem, renamed, .. } = self;
+        let (env, target_problem, renamed) = (env.clone(), target_problem.clone(), renamed.clone());
         // The limits on access to the host must let the service use its recorded resources.
         let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
         Stacks {
             list,
             env,
-            fallen_back,
+            target_problem,
             renamed,
             contained,
             leaving: self.leaving.clone(),

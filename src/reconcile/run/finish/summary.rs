@@ -45,7 +45,7 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
     }
     // If the target does not resolve, the stacks are those of an earlier commit, and their values
     // say nothing about the target.
-    if target.stacks.fallen_back.is_none() {
+    if target.stacks.target_problem.is_none() {
         warn_of_values(scope, target, &mut report);
     }
     report.notes.extend(settings::note(scope, record));
@@ -276,7 +276,7 @@ fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     // The run keeps to the commit of the release if the target does not resolve, or a rollback by
     // hand holds the service.
-    let stays = target.stacks.fallen_back.is_some() || record.hold.is_some();
+    let stays = target.stacks.target_problem.is_some() || record.hold.is_some();
     let mut baseline = Baseline {
         from: if record.is_release() { record.commit.clone() } else { String::new() },
         commit: if stays { record.commit.clone() } else { scope.cx.target.id.clone() },
