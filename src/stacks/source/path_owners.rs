@@ -159,32 +159,23 @@ impl Ownership {
             }
             all.add(name, paths);
             // Enter the service as an owner of its compose services: those of its current release,
-            // then its orphans (`left`), then those with an unverified change (`attempts`).
+            // then its orphans, then those with an unverified change.
             for (project, past) in projects {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.release_owners)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    add_owner(&mut all.release_owners, key, name);
                 }
             }
             for (project, past) in left {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.orphan_owners)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    add_owner(&mut all.orphan_owners, key, name);
                 }
             }
             for (project, services) in attempts {
                 for compose_service in services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
-                    Arc::make_mut(&mut all.attempt_owners)
-                        .entry(key)
-                        .or_default()
-                        .push(name.to_owned());
+                    add_owner(&mut all.attempt_owners, key, name);
                 }
             }
         }
@@ -372,6 +363,10 @@ pub fn covers(used: &BTreeSet<String>, path: &str) -> bool {
 /// `lib` affects a service that mounts `lib/nginx.conf`.
 pub fn overlaps(used: &BTreeSet<String>, changed_path: &str) -> bool {
     covers(used, changed_path) || used.iter().any(|path| Path::new(path).starts_with(changed_path))
+}
+
+fn add_owner(owners: &mut Arc<BTreeMap<ServiceKey, Vec<String>>>, key: ServiceKey, service: &str) {
+    Arc::make_mut(owners).entry(key).or_default().push(service.to_owned());
 }
 
 /// The folders of a service's compose files.
