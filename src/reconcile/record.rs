@@ -94,7 +94,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     carry_over_renamed(&mut record, old, deployment);
     record.left = left_running(old, &record, deployment);
     deployment.stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut record));
-    // `paths` are the repository paths in use. They stay if git's compose files do not resolve.
+    // The repository paths in use stay if git's compose files do not resolve.
     if deployment.stacks.target_problem.is_none() {
         record.paths = deployment.stacks.paths();
         // Some files of the working tree are not at the target, so the old paths are still in use.
@@ -320,8 +320,7 @@ fn refresh(
 ) -> ServiceRecord {
     let same_meaning = past.definition_sha256 == now.definition_sha256;
     let by_compose_alone = past.inputs == now.inputs && past.compose_version != now.compose_version;
-    // `labels` are the config hashes of compose that are known to stand for this definition.
-    let labels = match definition {
+    let known_config_hashes = match definition {
         Definition::Foreign => past.labels.clone(),
         Definition::Declared | Definition::Known => {
             past.labels.union(&now.labels).cloned().collect()
@@ -341,7 +340,8 @@ fn refresh(
     // `unlike` marks containers that differed from git at their takeover. Git may match them now.
     let is_declared = past.unlike.is_none() || past.runs_as_declared(&now.definition_sha256);
     if is_declared && (same_meaning || by_compose_alone) {
-        return ServiceRecord { labels, files: past.files.clone(), whole: past.whole, ..now };
+        let (files, whole) = (past.files.clone(), past.whole);
+        return ServiceRecord { labels: known_config_hashes, files, whole, ..now };
     }
     let mut past = past.clone();
     // A new compose version must not look like a change in git to such containers either.
@@ -356,7 +356,7 @@ fn refresh(
         image_digests: now.image_digests,
         completed: now.completed,
         replicas: now.replicas,
-        labels,
+        labels: known_config_hashes,
         env_sha256: now.env_sha256,
         first_seen: None,
         ..past
@@ -422,10 +422,10 @@ pub fn goal(
         .filter(|(_, desired)| desired.project == action.project)
         .find_map(|(stack, desired)| Some((stack, desired.services.get(name)?)))?;
     let goal = declared_record(stack, name, declared, past, unmoved)?;
-    // `elsewhere` is the directory from which somebody else had started the containers. Those that
-    // are recreated for a change, and not for a repair, keep it only along with its bind mounts.
-    let stays = !action.follows() || !goal.binds_elsewhere.is_empty();
-    let elsewhere = goal.elsewhere.clone().filter(|_| stays);
+    // Containers that are recreated for a change, and not for a repair, keep the directory from
+    // which somebody else had started them only along with its bind mounts.
+    let keeps_directory = !action.follows() || !goal.binds_elsewhere.is_empty();
+    let elsewhere = goal.elsewhere.clone().filter(|_| keeps_directory);
     Some(ServiceRecord { elsewhere, ..goal })
 }
 

@@ -32,7 +32,7 @@ pub const PROGRESS_LOG: &str = "renew::reconcile::pass::progress";
 /// The outcome of one pass over services.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Commit the working tree was on, and the commit the pass worked towards.
+    /// The commit that was checked out before the pass, and the target.
     pub commit: Option<Commits>,
     /// One entry per service, in the order of the configuration.
     pub services: Vec<ServiceReport>,
@@ -74,13 +74,14 @@ pub struct ServiceReport {
     pub warnings: Vec<Problem>,
     /// In a plan, the obstacles of the compose services that are blocked.
     pub obstacles: Vec<Problem>,
-    /// The starting point of the run.
+    /// The state before the run.
     pub baseline: Baseline,
     /// Actions that were carried out or tried.
     pub tried: Vec<Action>,
     /// Actions whose image this run has failed to build.
     pub failed_builds: Vec<Action>,
-    /// Changed compose services that are not good and are left as they are, with the explanation.
+    /// Changed compose services that have not passed verification and stay in place, with the
+    /// explanation.
     pub undecided: BTreeMap<ServiceKey, String>,
     /// Compose services whose image a person has to build, although their action has another
     /// reason.
@@ -89,9 +90,9 @@ pub struct ServiceReport {
     pub still_deferred: BTreeMap<ServiceKey, String>,
     /// For each change that was meant to start its new containers first, whether it does.
     pub orders: BTreeMap<ServiceKey, Order>,
-    /// The beginning of the downtime of each compose service, where the run has seen it.
+    /// The downtime of each compose service, where the run has seen it.
     pub outages: BTreeMap<ServiceKey, Outage>,
-    /// The data that a restore has set aside, in words.
+    /// A description of each piece of data that a restore has set aside.
     pub set_aside: Vec<String>,
     /// The last output of containers that failed.
     pub evidence: Vec<ContainerEvidence>,
@@ -104,12 +105,11 @@ pub struct ServiceReport {
 /// The time without a running container that a run has caused or ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outage {
-    /// The end of the old container; `None` while that still runs.
-    pub(crate) since: Option<DateTime<Utc>>,
-    /// The start of the old container.
-    pub(crate) old_start: Option<DateTime<Utc>>,
-    /// The first start after its end.
-    pub(crate) first_start: Option<DateTime<Utc>>,
+    /// `None` while the old container still runs.
+    pub(crate) down_since: Option<DateTime<Utc>>,
+    pub(crate) old_started_at: Option<DateTime<Utc>>,
+    /// A later start, as by a rollback, does not change this.
+    pub(crate) up_again_at: Option<DateTime<Utc>>,
 }
 
 /// The order of a change under `update_order: "start_first"`.
@@ -122,8 +122,7 @@ pub enum Order {
 }
 
 impl Order {
-    /// The reason for stopping first.
-    pub(crate) fn obstacle(&self) -> Option<&str> {
+    pub(crate) fn stop_first_reason(&self) -> Option<&str> {
         match self {
             Order::StartFirst => None,
             Order::StopFirst(why) => Some(why),
@@ -131,27 +130,26 @@ impl Order {
     }
 
     fn without_secrets(&self) -> Order {
-        self.obstacle().map_or(Order::StartFirst, |why| Order::StopFirst(hide(why)))
+        self.stop_first_reason().map_or(Order::StartFirst, |why| Order::StopFirst(hide(why)))
     }
 }
 
-/// The starting point of a run, from which the history explains its changes.
+/// The state before a run, from which the history explains its changes.
 #[derive(Debug, Default)]
 pub struct Baseline {
-    /// The references of the images that a rollback by hand replaces.
-    pub(crate) left_by_order: BTreeMap<ServiceKey, String>,
+    /// The image references; empty unless the run carries out a rollback by hand.
+    pub(crate) images_before_rollback: BTreeMap<ServiceKey, String>,
     /// The compose services that run a version which somebody has started by hand.
     pub(crate) changed_by_hand: BTreeSet<ServiceKey>,
-    /// The commit of the release before; empty before the first.
+    /// The commit of the previous release; empty if there is none.
     pub from: String,
-    /// The commit that was worked towards; empty if the run failed before it noted its starting
-    /// point.
+    /// The commit that the run was to deploy; empty if the run failed before it filled this in.
     pub commit: String,
     /// Paths of the repository that the service uses.
     pub used: BTreeSet<String>,
     /// Files that compose read and git does not have.
     pub untracked: Vec<String>,
-    /// The `untracked` files, and the env file, that were written after the release before.
+    /// The `untracked` files, and the env file, that were written after the previous release.
     pub edited: Vec<String>,
     /// The image references that were declared before, by compose project and service.
     pub images: BTreeMap<ServiceKey, String>,
@@ -176,7 +174,7 @@ pub struct Remarks {
     pub(crate) approval_id: Option<String>,
     /// The compose services that fail, also those that the error does not name.
     pub(crate) failures: Findings,
-    pub(crate) questions: Questions,
+    pub(crate) wait_report: WaitReport,
     /// True if the engine calls a container of the service unhealthy, and its check is not waived.
     pub(crate) has_unhealthy: bool,
     pub(crate) lost_sites: LostSites,
@@ -200,7 +198,7 @@ impl Remarks {
             exposures,
             approval_id,
             failures,
-            questions,
+            wait_report,
             has_unhealthy,
             lost_sites,
         } = self;
@@ -216,29 +214,30 @@ impl Remarks {
             exposures,
             approval_id,
             failures,
-            questions,
+            wait_report,
             has_unhealthy,
             lost_sites,
         }
     }
 }
 
-/// What a run has to say about the changes that wait for a person. It is free of secrets.
+/// What a run reports about the changes that wait for a person. It is free of secrets.
 #[derive(Debug, Default)]
-pub(crate) struct Questions {
+pub(crate) struct WaitReport {
     /// The request to accept refused changes.
-    pub consent: Option<ConsentRequest>,
-    /// Names the commit whose consent the run has used.
-    pub accepted_by: Option<String>,
-    /// News about a wait that goes on. `told_by` is set if another event says the same.
-    pub asides: Vec<Aside>,
+    pub consent_request: Option<ConsentRequest>,
+    /// The history's note on the commit whose consent the run has used.
+    pub acceptance_note: Option<String>,
+    /// What has happened to a wait that goes on.
+    pub news: Vec<Aside>,
 }
 
-impl Questions {
-    /// The parts that the table of actions does not show.
+impl WaitReport {
+    /// The lines to print below the table of actions. News that another event also gives is left
+    /// out.
     pub fn notes(&self, service: &str, actions: &[Action]) -> impl Iterator<Item = String> {
-        let own = self.asides.iter().filter(|it| it.told_by.is_none()).map(|it| it.message.clone());
-        own.chain(self.consent.as_ref().map(|it| it.advice_below(service, actions)))
+        let news = self.news.iter().filter(|it| it.told_by.is_none()).map(|it| it.message.clone());
+        news.chain(self.consent_request.as_ref().map(|it| it.advice_below(service, actions)))
     }
 }
 
@@ -270,27 +269,28 @@ impl ServiceReport {
     }
 
     /// Returns true if the run has left its work to the helper, to a rollback or to a newer commit.
-    pub(crate) fn is_left_to_another(&self) -> bool {
+    pub(crate) fn has_delegated_work(&self) -> bool {
         let causes = [HELPER_AT_WORK.cause(), WAIT_ENDED.cause()];
         self.error.as_ref().is_some_and(|error| causes.contains(&error.cause))
     }
 
     /// Returns true if the only error of the run is that other hosts have their turn.
-    pub(crate) fn awaits_turn(&self) -> bool {
+    pub(crate) fn awaits_other_hosts(&self) -> bool {
         self.error.as_ref().is_some_and(|error| error.trouble == Trouble::Pending)
     }
 
     /// Returns true if there is news about a change that still waits for a person.
     pub(crate) fn has_wait_news(&self) -> bool {
-        self.questions().is_some_and(|questions| !questions.asides.is_empty())
+        self.wait_report().is_some_and(|it| !it.news.is_empty())
     }
 
     pub(crate) fn lost_sites(&self) -> LostSites {
         self.remarks.as_ref().map_or(LostSites::None, |remarks| remarks.lost_sites)
     }
 
-    /// Takes in the report of a `later` run of the same pass, which has only followed up its sites.
-    pub(crate) fn followed_by(self, later: ServiceReport) -> ServiceReport {
+    /// Merges this report with that of a `later` run in the same pass, which has only checked the
+    /// sites of the service again.
+    pub(crate) fn with_follow_up(self, later: ServiceReport) -> ServiceReport {
         let result = match (self.result, later.result) {
             (_, Some(Outcome::Skipped)) => return self,
             _ if self.tried.is_empty() || !later.tried.is_empty() => return later,
@@ -301,17 +301,17 @@ impl ServiceReport {
         ServiceReport { result, error: later.error, remarks: later.remarks, ..self }
     }
 
-    pub(crate) fn questions(&self) -> Option<&Questions> {
-        Some(&self.remarks.as_ref()?.questions)
+    pub(crate) fn wait_report(&self) -> Option<&WaitReport> {
+        Some(&self.remarks.as_ref()?.wait_report)
     }
 
-    /// The warning that compose by hand would start a version which waits.
-    pub(crate) fn starts_by_hand(&self) -> Option<&Problem> {
+    /// The warning that `docker compose up` by hand would start a version which waits.
+    pub(crate) fn starts_by_hand_warning(&self) -> Option<&Problem> {
         self.warnings.iter().find(|warning| warning.cause == Cause::StartsByHand)
     }
 
     /// The images whose tags could not be checked, with the reasons.
-    pub(crate) fn unasked(&self) -> &[(String, LookupFailure)] {
+    pub(crate) fn unchecked_images(&self) -> &[(String, LookupFailure)] {
         self.remarks.as_ref().map_or(&[], |remarks| &remarks.unasked)
     }
 
@@ -330,10 +330,10 @@ impl ServiceReport {
             images,
             grown,
             left_by_failure,
-            left_by_order,
+            images_before_rollback,
             changed_by_hand,
         } = self.baseline;
-        let [images, left_by_order] = [images, left_by_order]
+        let [images, images_before_rollback] = [images, images_before_rollback]
             .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
         let remarks = self.remarks.map(Remarks::without_secrets);
         ServiceReport {
@@ -346,7 +346,7 @@ impl ServiceReport {
             warnings: self.warnings.into_iter().map(Problem::without_secrets).collect(),
             obstacles: self.obstacles.into_iter().map(Problem::without_secrets).collect(),
             baseline: Baseline {
-                left_by_order,
+                images_before_rollback,
                 changed_by_hand,
                 from,
                 commit,
@@ -372,20 +372,20 @@ impl ServiceReport {
     }
 
     /// Returns true if the result and the actions do not say enough without the notes.
-    pub(crate) fn needs_explanation(&self) -> bool {
+    pub(crate) fn needs_notes(&self) -> bool {
         // These warnings say that the stack does not get what its files seem to give it, such as a
         // secret that is still encrypted. They count only if the run has tried a change.
-        let is_misread = |it: &Problem| {
+        let is_about_ignored_input = |it: &Problem| {
             matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference | Cause::KeyIgnored)
         };
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
-            || self.starts_by_hand().is_some()
+            || self.starts_by_hand_warning().is_some()
             || self
-                .questions()
+                .wait_report()
                 .is_some_and(|it| it.notes(&self.name, &self.actions).next().is_some())
             || self.warnings.iter().any(|it| it.cause == Cause::NotConnected)
-            || !self.tried.is_empty() && self.warnings.iter().any(is_misread)
+            || !self.tried.is_empty() && self.warnings.iter().any(is_about_ignored_input)
     }
 }
 

@@ -316,7 +316,7 @@ impl Run {
         // The run is over, and the lock is released after this block. Store and publish the result,
         // unless the run has none: it was postponed for another service, or has left its work to
         // another run.
-        let has_result = !report.is_left_to_another() && !cx.queue.is_postponed(name);
+        let has_result = !report.has_delegated_work() && !cx.queue.is_postponed(name);
         if let Some(mut locked) = self.locked.take().filter(|_| has_result) {
             let is_news = compared::store(cx, &locked.lock, locked.compared.take(), &report);
             history::publish(cx, &locked.lock, &report, locked.began);

@@ -138,7 +138,7 @@ fn new_remarks(
     let mut found = ReportedProblems::new();
     for service in report.services.iter().filter(|service| service.remarks.is_some()) {
         let prefix = format!("{}/", service.name);
-        for (image, failure) in service.unasked() {
+        for (image, failure) in service.unchecked_images() {
             let lasting =
                 Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
             found.insert(format!("{prefix}{image}"), lasting.reported(now));
@@ -152,7 +152,7 @@ fn new_remarks(
             );
             found.insert(format!("{prefix}{id}"), asked.reported(now));
         }
-        if let Some(warning) = service.starts_by_hand() {
+        if let Some(warning) = service.starts_by_hand_warning() {
             let lasting = Lasting::of(warning, Outcome::Deferred);
             found.insert(format!("{prefix}{}", warning.message), lasting.reported(now));
         }
@@ -240,7 +240,7 @@ fn made_progress(service: &ServiceReport) -> bool {
     let changed = matches!(service.result, Some(Outcome::Changed | Outcome::Unverified));
     // The error of a quarantine says nothing against what went ahead beside it.
     let went_well = service.error.is_none()
-        || service.awaits_turn()
+        || service.awaits_other_hosts()
         || service.result == Some(Outcome::Quarantined);
     let done = went_well && !service.tried.is_empty();
     changed || done || service.actions.iter().any(|action| action.reason == Reason::Adopted)

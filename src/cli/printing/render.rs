@@ -271,7 +271,9 @@ pub fn sync(
         write!(out, "{}", table.render(Screen::of_stdout().table_width()))?;
     }
     let is_well = |it: &&ServiceReport| {
-        it.result == Some(Outcome::Ok) && it.unasked().is_empty() && !it.actions.iter().any(is_news)
+        it.result == Some(Outcome::Ok)
+            && it.unchecked_images().is_empty()
+            && !it.actions.iter().any(is_news)
     };
     let n_well = Some(report.services.iter().filter(is_well).count()).filter(|n| detail.counts(*n));
     if let Some(count) = n_well {
@@ -284,13 +286,13 @@ pub fn sync(
             let names: Vec<&str> = service.tried.iter().map(|it| &*it.compose_service).collect();
             line += &format!(" in part; done without a failure: {}", names.join(", "));
         }
-        match service.unasked().len() {
+        match service.unchecked_images().len() {
             0 => {}
             1 => line += ", but 1 image is not followed",
             count => line += &format!(", but {count} images are not followed"),
         }
         write_line(out, &line)?;
-        if service.needs_explanation() || service.actions.iter().any(is_news) {
+        if service.needs_notes() || service.actions.iter().any(is_news) {
             for note in &service.notes {
                 write_line(out, &format!("  -> {note}"))?;
             }
@@ -368,7 +370,7 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
 fn unasked(report: &Report) -> Vec<Item<'_>> {
     let mut items = Vec::new();
     for service in &report.services {
-        for same in classes(service.unasked(), |a, b| a.1 == b.1) {
+        for same in classes(service.unchecked_images(), |a, b| a.1 == b.1) {
             let images: Vec<&str> = same.iter().map(|(image, _)| image.as_str()).collect();
             let (cause, failure) = (Cause::ImageUnknown.to_string(), &same[0].1);
             let message = format!("cannot ask for {}: {}", images.join(", "), failure.why);

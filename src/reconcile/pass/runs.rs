@@ -107,7 +107,7 @@ impl Runs {
         let was_changing = self.changing.remove(&name);
         stop.switch(was_changing, self.changing.len());
         // A service that has given way to a newer commit must not take up the older one again.
-        let is_left = self.reports.get(&name).is_some_and(ServiceReport::is_left_to_another);
+        let is_left = self.reports.get(&name).is_some_and(ServiceReport::has_delegated_work);
         let may_run = run.is_some() || !cx.clients.cancel.is_set() && !is_left;
         let continuing = match cx.config.service(&name).filter(|_| may_run) {
             Some(service) => self.work(cx, service, run, began),
@@ -149,7 +149,7 @@ impl Runs {
             Ok(Some(report)) => {
                 let result = report.result.unwrap_or(Outcome::Failed).name();
                 let report = match self.reports.remove(&name).filter(|_| cx.queue.is_closing()) {
-                    Some(earlier) => earlier.followed_by(report),
+                    Some(earlier) => earlier.with_follow_up(report),
                     None => report,
                 };
                 self.reports.insert(name.clone(), report);

@@ -14,8 +14,6 @@ use crate::stacks::stack::Stacks;
 use crate::state::{Attempt, Record, ServiceRecord};
 
 /// Returns the record with an attempt for each action in `todo` that creates containers.
-/// `initial_state` says how the containers behave right before the change, and `unmoved` has the
-/// files of the working tree that are not as the target commit has them.
 pub fn begin(
     record: &Record,
     todo: &[Action],
@@ -23,7 +21,7 @@ pub fn begin(
     desired: &Desired,
     observation: &Observation,
     unmoved: &Unmoved,
-    initial_state: &InitialState,
+    state_before_change: &InitialState,
 ) -> Record {
     let mut begun = record.clone();
     // Note the directory and the mounts of containers that somebody else has started (`elsewhere`).
@@ -39,14 +37,14 @@ pub fn begin(
         if action.step == Step::Start && action.image.running.is_some() {
             continue;
         }
-        let before = observation.ids_of(&action.key());
+        let old_container_ids = observation.ids_of(&action.key());
         let Some(goal) = goal(stacks, desired, &observation.record, action, unmoved) else {
             continue;
         };
         // Record an unverified version that runs steadily, so that a rollback can return to it. If
         // there was no release, the record is `provisional`: it still does not count as one.
         if let Some(serving) =
-            serving_without_record(record, observation, initial_state, &action.key())
+            serving_without_record(record, observation, state_before_change, &action.key())
         {
             let project = begun.projects.entry(action.project.clone()).or_default();
             project.services.insert(action.compose_service.clone(), serving.clone());
@@ -54,7 +52,7 @@ pub fn begin(
         }
         // Keep the ports on which the last good version listened, to check the new one against
         // them.
-        let listened = initial_state.ports_of(&action.key()).before;
+        let listened = state_before_change.ports_of(&action.key()).before;
         if let Some(release) = begun.service_mut(&action.key()).filter(|_| listened.is_some()) {
             release.listened.clone_from(&listened);
         }
@@ -65,10 +63,10 @@ pub fn begin(
             let habits = &mut begun.pending.baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
             habits.extend(
-                initial_state.habits.get(&action.key()).map(|habit| (action.key(), *habit)),
+                state_before_change.habits.get(&action.key()).map(|habit| (action.key(), *habit)),
             );
             // Endpoints are the ports and Unix sockets that it has open.
-            if let Some(seen) = initial_state.endpoints.get(&action.key()) {
+            if let Some(seen) = state_before_change.endpoints.get(&action.key()) {
                 let endpoints = &mut begun.pending.baseline.endpoints;
                 endpoints.retain(|(key, _)| !action.belongs_to(key));
                 endpoints.push((action.key(), seen.clone()));
@@ -76,20 +74,18 @@ pub fn begin(
         }
         let attempts = begun.attempts.entry(action.project.clone()).or_default();
         let earlier = attempts.get(&action.compose_service);
-        // If an earlier try of the same change was interrupted (it has not `ended`), go on counting
-        // the interruptions in `cut_off`.
-        let same = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
-        let cut_off = same.map_or(0, Attempt::cuts);
-        // `well_since` is the start of the old container, if that has run well until now.
-        let (began, well_since) = initial_state.times(&action.key());
+        // If an earlier try of the same change was interrupted, go on counting the interruptions.
+        let interrupted = earlier.filter(|earlier| earlier.goal.runs_as(&goal) && !earlier.ended);
+        let cut_off = interrupted.map_or(0, Attempt::cuts);
+        let (began, old_ran_well_since) = state_before_change.times(&action.key());
         let attempt = Attempt {
             goal,
-            before,
+            before: old_container_ids,
             cut_off,
             ended: false,
             excused: false,
             began: Some(began),
-            well_since,
+            well_since: old_ran_well_since,
             ports: listened.unwrap_or_default().own,
             left_because: None,
             by_hand: false,
@@ -109,10 +105,10 @@ pub fn begin(
 fn serving_without_record<'o>(
     record: &Record,
     observation: &'o Observation,
-    initial_state: &InitialState,
+    state_before_change: &InitialState,
     key: &ServiceKey,
 ) -> Option<&'o ServiceRecord> {
     // The observation's record also has entries for the unverified (`unproven`) changes.
     let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
-    observation.record.service(key).filter(|_| initial_state.is_steady(key) && is_unrecorded)
+    observation.record.service(key).filter(|_| state_before_change.is_steady(key) && is_unrecorded)
 }

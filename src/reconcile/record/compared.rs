@@ -25,15 +25,17 @@ pub(crate) fn store(
 ) -> bool {
     // A stored comparison still applies if it was made for the target's git tree. If the summary of
     // the newest commit (`head`) is that of the target, it can also show that the commits since
-    // have left this service alone. `known` is the stored comparison if it still applies.
-    let still_applies = |known: &Compared| match &cx.head {
-        Some(head) if head.tree == cx.target.tree => head.upholds(&report.name, known),
-        Some(_) | None => known.tree == cx.target.tree,
+    // have left this service alone.
+    let still_applies = |stored: &Compared| match &cx.head {
+        Some(head) if head.tree == cx.target.tree => head.upholds(&report.name, stored),
+        Some(_) | None => stored.tree == cx.target.tree,
     };
     let before = Compared::of(&cx.state, &report.name);
-    let known = before.as_ref().filter(|it| still_applies(it));
-    let Some(mut new) = found.or_else(|| of_early_end(cx, report, known)) else { return false };
-    let (before, is_untouched) = (before.clone().unwrap_or_default(), known.is_some());
+    let still_valid = before.as_ref().filter(|it| still_applies(it));
+    let Some(mut new) = found.or_else(|| of_early_end(cx, report, still_valid)) else {
+        return false;
+    };
+    let (before, is_untouched) = (before.clone().unwrap_or_default(), still_valid.is_some());
     Trace { before, is_untouched, tried: &report.tried, commit: &cx.target.id }
         .continue_in(&mut new);
     // An observed service is only watched by renew, and never changed.
@@ -41,9 +43,9 @@ pub(crate) fn store(
     // A new commit that leaves the service alone causes no write, unless the service is blocked. A
     // commit to another stack may remove such an obstacle, so a reader has to know whether it was
     // still seen at the newest commit.
-    let tree = known.filter(|_| !new.is_blocked()).map(|known| &known.tree);
+    let tree = still_valid.filter(|_| !new.is_blocked()).map(|it| &it.tree);
     new.tree.clone_from(tree.unwrap_or(&cx.target.tree));
-    if known == Some(&new) {
+    if still_valid == Some(&new) {
         return false;
     }
     new.tree.clone_from(&cx.target.tree);
@@ -80,35 +82,35 @@ impl Trace<'_> {
         new.changed_by.clone_from(if is_changed { self.commit } else { &self.before.changed_by });
     }
 
-    /// Returns true if the earlier comparison had this obstacle (`position`) too. `key` is its
-    /// compose service, or `None` if it concerns the whole service.
-    fn was_there(&self, key: Option<&ServiceKey>, position: &Position) -> bool {
-        let is_tried = key.is_some_and(|key| self.tried.iter().any(|it| it.belongs_to(key)));
-        let mut earlier = self.before.obstacles().filter(|(own, _)| *own == key);
+    /// Returns true if the earlier comparison had this obstacle too. One without a compose service
+    /// concerns the whole service.
+    fn was_there(&self, compose_service: Option<&ServiceKey>, obstacle: &Position) -> bool {
+        let is_tried =
+            compose_service.is_some_and(|key| self.tried.iter().any(|it| it.belongs_to(key)));
+        let mut earlier = self.before.obstacles().filter(|(own, _)| *own == compose_service);
         earlier.any(|(_, earlier)| match self.is_untouched {
             // With the same files, an obstacle of the same kind is the same, whatever its message.
-            true => discriminant(earlier) == discriminant(position),
+            true => discriminant(earlier) == discriminant(obstacle),
             // With other files it must be equal. If the run has tried them it is new all the same,
             // since another version may fail with the same message.
-            false => earlier == position && !is_tried,
+            false => earlier == obstacle && !is_tried,
         })
     }
 }
 
 /// Makes a comparison from the error of a run that ended early. An error that has changed nothing,
-/// such as a silent engine, does not replace what is `known` of the same files.
+/// such as a silent engine, does not replace what is known of the same files.
 fn of_early_end(
     cx: &Context<'_>,
     report: &ServiceReport,
-    known: Option<&Compared>,
+    still_valid: Option<&Compared>,
 ) -> Option<Compared> {
     // If a newer renew has written the state, this one must not write to it.
     let error = report.error.as_ref().filter(|error| error.cause != Cause::StateNewer)?;
     // An interrupted run, or one that found a lock taken, says nothing about the service.
     let says_nothing = matches!(error.trouble, Trouble::Interrupted | Trouble::Busy);
-    // `of_all` is a finding about the whole service, such as an earlier error. That may be
-    // replaced.
-    let is_known = known.is_some_and(|known| known.of_all.is_none()) && report.tried.is_empty();
+    // A finding about the whole service, such as an earlier error, may be replaced.
+    let is_known = still_valid.is_some_and(|it| it.of_all.is_none()) && report.tried.is_empty();
     if says_nothing || is_known {
         return None;
     }

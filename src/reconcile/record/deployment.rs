@@ -56,8 +56,8 @@ impl Deployment<'_> {
             if let Some(why) = self.skipped_rollbacks.get(key) {
                 attempt.left_because = Some(why.clone());
             }
-            // The `goal` is the version that the change deploys. If this run began the change, note
-            // the commit that has the goal's mounted files.
+            // If this run began the change, note the commit that has the mounted files of the new
+            // version.
             if attempt.begun_now && !attempt.goal.files.is_empty() && attempt.goal.commit.is_empty()
             {
                 self.commit.clone_into(&mut attempt.goal.commit);

@@ -38,39 +38,38 @@ pub fn before(
         };
         if old.state == State::Exited || old.state == State::Running && is_well(&key) {
             // For a container that still runs, `after` finds out when the outage began.
-            let since = old.finished_at.filter(|_| old.state == State::Exited);
+            let down_since = old.finished_at.filter(|_| old.state == State::Exited);
             outages.entry(key).or_insert(Outage {
-                since,
-                old_start: old.started_at,
-                first_start: None,
+                down_since,
+                old_started_at: old.started_at,
+                up_again_at: None,
             });
         }
     }
 }
 
 /// Completes the `outages` right after the change, before a rollback can remove the new containers:
-/// it notes when each outage began, and when a container first started again. `ran_before` has the
-/// containers that ran before the change.
+/// it notes when each outage began, and when a container first started again.
 pub fn after(
     clients: &Clients<'_>,
     observation: &Observation,
-    ran_before: &BTreeSet<ContainerId>,
+    ran_before_change: &BTreeSet<ContainerId>,
     outages: &mut Outages,
 ) {
-    for (key, outage) in outages.iter_mut().filter(|(_, it)| it.first_start.is_none()) {
+    for (key, outage) in outages.iter_mut().filter(|(_, it)| it.up_again_at.is_none()) {
         let Some(now) = only(clients, &observation.containers, key)
-            .filter(|it| it.started_at != outage.old_start)
+            .filter(|it| it.started_at != outage.old_started_at)
         else {
             continue;
         };
         // If the same container was restarted, the outage began when it stopped. Otherwise it began
         // with the creation of the new one, since compose stops the old container right after that.
-        outage.since = outage.since.or(if ran_before.contains(&now.id) {
+        outage.down_since = outage.down_since.or(if ran_before_change.contains(&now.id) {
             now.finished_at
         } else {
             now.created
         });
-        outage.first_start = now.started_at;
+        outage.up_again_at = now.started_at;
     }
 }
 
@@ -89,8 +88,8 @@ pub(super) fn total(
     // After a good change, the present start must be the first one since the outage began, or else
     // a container has served for an unknown time in between. After a failed change it must be a
     // later one, or else the failed container is still in place and the outage is not over.
-    let end = started.filter(|_| has_failed != (started == outage.first_start))?;
-    u64::try_from((end - outage.since?).num_milliseconds()).ok()
+    let end = started.filter(|_| has_failed != (started == outage.up_again_at))?;
+    u64::try_from((end - outage.down_since?).num_milliseconds()).ok()
 }
 
 /// Inspects the container of a compose service; `None` unless it has exactly one.

@@ -46,12 +46,12 @@ pub fn note(
 
 /// Notes in `mounted_otherwise` the binds and named volumes that a container has, and that a new
 /// one made from the entry or from git would not get. For example, `~/data` may have meant the home
-/// of the person who started this container. `declared` is the version that is to run.
+/// of the person who started this container.
 pub fn note_mounts(
     record: &mut ServiceRecord,
     key: &ServiceKey,
     observation: &Observation,
-    declared: &DesiredService,
+    effective_version: &DesiredService,
 ) {
     let mut containers = observation.containers_of(key);
     let Some(container) = containers.find(|it| record.containers.contains(&it.id.0)) else {
@@ -63,7 +63,7 @@ pub fn note_mounts(
     let opened = opened::of_definition(&record.definition);
     // `unlike` marks containers that renew has taken over and that no known commit declares.
     let is_unlike = record.unlike.is_some();
-    let known = std::mem::take(&mut record.mounted_otherwise);
+    let noted_before = std::mem::take(&mut record.mounted_otherwise);
     for mount in &container.mounts {
         // The binds of a container from another directory are recorded by `note` instead.
         let source = match mount.kind.as_str() {
@@ -82,11 +82,12 @@ pub fn note_mounts(
             // unknown origin can write to the mount, and `volumes_from` does not explain it.
             Some(_) | None => is_unlike && mount.writable && service["volumes_from"].is_null(),
         };
-        // While a compose service is healed from its release, `declared` has the mounts of that
-        // release and not git's. So a difference that is already `known` stays.
+        // While a compose service is healed from its release, its effective version has the mounts
+        // of that release and not git's. So a difference that was noted before stays.
         let differs = is_other(recorded_mounts.get(&target))
             || is_unlike
-                && (is_other(declared.mounts.declared.get(&target)) || known.contains_key(&target));
+                && (is_other(effective_version.mounts.declared.get(&target))
+                    || noted_before.contains_key(&target));
         // Mounting a decrypted (`opened`) secret file in place of the encrypted one, or the other
         // way round, is no difference.
         if differs && !opened.iter().any(|(encrypted, plain)| [encrypted, plain].contains(&source))

@@ -9,19 +9,21 @@ use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
 use crate::reconcile::report::Baseline;
 
 /// Returns whether the commit caused any of the `tried` actions, and a sentence for each other
-/// cause. `baseline` is the state before the run. `moved` is true if files that the service uses
-/// changed in git since the previous release.
-pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<String>) {
+/// cause.
+pub fn causes(
+    tried: &[Action],
+    baseline: &Baseline,
+    git_files_changed: bool,
+) -> (bool, Vec<String>) {
     let (mut by_commit, mut others) = (false, Vec::new());
     // A start that only ends the stop for a snapshot needs no explanation.
     for action in tried.iter().filter(|action| action.gist != Gist::AfterSnapshot) {
-        // A revert makes the files equal to those of the release again, so `moved` is false. The
-        // revert is still the cause if the action replaces the container of the failed version,
-        // whose image id `left_by_failure` has. That does not go for a rollback, or for a newly
-        // pulled image.
-        let failed = baseline.left_by_failure.get(&action.key());
-        if failed.is_some()
-            && failed == action.image.running.as_ref()
+        // A revert makes the files equal to those of the release again, so they do not count as
+        // changed. The revert is still the cause if the action replaces the container of the failed
+        // version. That does not go for a rollback, or for a newly pulled image.
+        let failed_image_id = baseline.left_by_failure.get(&action.key());
+        if failed_image_id.is_some()
+            && failed_image_id == action.image.running.as_ref()
             && action.gist != Gist::WentBack
             && !action.pulls()
         {
@@ -34,10 +36,10 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
         // if the definition has changed along with the image (`Redefined`), as when a tag has moved
         // too.
         if is_unexplained || matches!(action.gist, Gist::Redefined(_)) {
-            by_commit |= moved;
+            by_commit |= git_files_changed;
             // Files outside git that were edited on the host, such as `.env`, may be a cause too,
             // unless the action is about mounted files and the commit accounts for that.
-            if action.reason != Reason::Files || !moved {
+            if action.reason != Reason::Files || !git_files_changed {
                 let edited = baseline.edited.iter();
                 found
                     .extend(edited.map(|file| format!("{file} changed on this host, outside git")));
@@ -56,21 +58,23 @@ pub fn causes(tried: &[Action], baseline: &Baseline, moved: bool) -> (bool, Vec<
 /// container. Returns `None` if a commit may be the cause.
 fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     let name = &action.compose_service;
-    // The image references before and after. `before` is `None` for a new compose service.
-    let before = baseline.images.get(&action.key());
-    let declared = action.image.declared.as_ref();
+    // A new compose service has no old reference.
+    let old_reference = baseline.images.get(&action.key());
+    let new_reference = action.image.declared.as_ref();
     if action.gist == Gist::WentBack {
         return Some(format!("{name} was rolled back to a good release"));
     }
     if action.gist == Gist::RecreatedOutside
-        || baseline.changed_by_hand.contains(&action.key()) && action.makes() && before == declared
+        || baseline.changed_by_hand.contains(&action.key())
+            && action.makes()
+            && old_reference == new_reference
     {
         return Some(format!("somebody had changed {name} by hand"));
     }
     match action.reason {
         // The image is new although the reference is the same, so its tag has moved.
-        Reason::Image if before.is_some() && before == declared => {
-            let image = before.map(String::as_str).unwrap_or_default();
+        Reason::Image if old_reference.is_some() && old_reference == new_reference => {
+            let image = old_reference.map(String::as_str).unwrap_or_default();
             Some(match action.pull {
                 true => format!("the tag moved in the registry: {image}"),
                 false => {
@@ -86,10 +90,12 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         // The replica count grew; no container vanished.
         Reason::Missing if baseline.grown.contains(&action.key()) => None,
         // Some of the replicas exist.
-        Reason::Missing if before.is_some() && action.image.running.is_some() => {
+        Reason::Missing if old_reference.is_some() && action.image.running.is_some() => {
             Some(format!("healed: {name} had only {}", action.detail))
         }
-        Reason::Missing if before.is_some() => Some(format!("healed: {name} had no container")),
+        Reason::Missing if old_reference.is_some() => {
+            Some(format!("healed: {name} had no container"))
+        }
         Reason::Stopped => Some(format!("healed: {name} had stopped")),
         Reason::Unhealthy => Some(format!("healed: the health check of {name} failed")),
         Reason::Damaged => Some(format!("healed: {name} had started on a damaged file")),
@@ -140,7 +146,7 @@ mod tests {
             image: ImagePair { declared: Some(declared.to_owned()), ..ImagePair::default() },
             containers: Vec::new(),
         };
-        for (action, moved, by_commit, words) in [
+        for (action, git_files_changed, by_commit, words) in [
             (tried(Reason::Image, true, "", "web:1"), true, false, "moved in the registry: web:1"),
             (tried(Reason::Image, false, "", "web:1"), false, false, "on this host: web:1"),
             (tried(Reason::Image, true, "", "web:2"), true, true, ""),
@@ -160,13 +166,13 @@ mod tests {
             let mut baseline =
                 Baseline { untracked: vec![".env".to_owned()], ..Baseline::default() };
             baseline.images.insert(action.key(), "web:1".to_owned());
-            let told = format!("{action:?} {moved}");
+            let told = format!("{action:?} {git_files_changed}");
             if words == ".env changed" {
-                let unseen = causes(std::slice::from_ref(&action), &baseline, moved);
+                let unseen = causes(std::slice::from_ref(&action), &baseline, git_files_changed);
                 assert_eq!(unseen, (false, Vec::new()), "nobody has written the file: {told}");
                 baseline.edited.push(".env".to_owned());
             }
-            let (found, others) = causes(&[action], &baseline, moved);
+            let (found, others) = causes(&[action], &baseline, git_files_changed);
             assert_eq!(found, by_commit, "{told}");
             assert_eq!(others.is_empty(), words.is_empty(), "{told}: {others:?}");
             assert!(others.iter().all(|other| other.contains(words)), "{told}: {others:?}");

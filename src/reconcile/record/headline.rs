@@ -15,29 +15,27 @@ use crate::state::history::{HistoryEntry, PastAction};
 /// The most versions or names that a title lists.
 const LISTED_MAX: usize = 2;
 
-/// Chooses the most important thing that a run has done. `entry` is its history entry, which has
-/// one action for each that the run has `tried`, and `record` is the service's state after the run.
-/// `saved` gives the command that shows the local work which the run has put aside.
+/// Chooses the most important thing that a run has done. Its history entry must have one action for
+/// each that the run has tried.
 pub(super) fn deed(
     report: &ServiceReport,
-    entry: &HistoryEntry,
-    record: &Record,
-    saved: impl FnOnce() -> Option<String>,
+    history_entry: &HistoryEntry,
+    new_record: &Record,
+    command_to_show_saved_work: impl FnOnce() -> Option<String>,
 ) -> Deed {
-    let all = report.tried.iter().zip(&entry.actions);
+    let all = report.tried.iter().zip(&history_entry.actions);
     // Lists the compose services whose action meets a condition.
-    let names = |is_meant: &dyn Fn(&Action) -> bool| {
+    let names = |condition: &dyn Fn(&Action) -> bool| {
         Vec::from_iter(
-            report.tried.iter().filter(|it| is_meant(it)).map(|it| it.compose_service.clone()),
+            report.tried.iter().filter(|it| condition(it)).map(|it| it.compose_service.clone()),
         )
     };
-    // The baseline is the state before the run. Its `images` has every compose service that was
-    // deployed then, and `grown` has those that are to get more containers than they had.
     let baseline = &report.baseline;
-    let is_known = |it: &Action| baseline.images.contains_key(&it.key());
-    let is_added = |it: &Action| !is_known(it) || baseline.grown.contains(&it.key());
+    let was_deployed = |it: &Action| baseline.images.contains_key(&it.key());
+    // A compose service also counts as added if it is to get more containers than it had.
+    let is_added = |it: &Action| !was_deployed(it) || baseline.grown.contains(&it.key());
     let with_new_image: Vec<&PastAction> = all
-        .filter(|(action, done)| is_known(action) && has_new_image(action, done))
+        .filter(|(action, done)| was_deployed(action) && has_new_image(action, done))
         .map(|(_, done)| done)
         .collect();
     let removed = names(&|it| it.step == Step::Remove);
@@ -46,30 +44,29 @@ pub(super) fn deed(
         it.makes() && it.gist != Gist::StartedByHand && baseline.changed_by_hand.contains(&it.key())
     });
 
-    // The cases follow in order of importance. `left_by_order` is filled if a person has ordered a
-    // rollback.
-    if !baseline.left_by_order.is_empty() {
+    // The cases follow in order of importance. A rollback by hand comes first.
+    if !baseline.images_before_rollback.is_empty() {
         let versions = (!with_new_image.is_empty()).then(|| versions_of(&with_new_image)).flatten();
         Deed::WentBack {
             versions,
-            with_data: !entry.set_aside.is_empty(),
-            is_held: record.hold.is_some(),
+            with_data: !history_entry.set_aside.is_empty(),
+            is_held: new_record.hold.is_some(),
         }
     } else if !removed.is_empty()
-        && record.services().next().is_none()
+        && new_record.services().next().is_none()
         && names(&Action::only_stops).is_empty()
     {
         // Nothing is deployed any more, and the containers were removed, not merely stopped.
         Deed::TakenDown
-    } else if !undone.is_empty() && entry.beside_git {
-        Deed::UndidByHand { names: listed(undone), saved: saved() }
+    } else if !undone.is_empty() && history_entry.beside_git {
+        Deed::UndidByHand { names: listed(undone), saved: command_to_show_saved_work() }
     } else if !with_new_image.is_empty() {
         let (versions, names) = (versions_of(&with_new_image), with_new_image.iter());
         let names = Vec::from_iter(names.map(|it| it.compose_service.clone()));
         // The title has the name of the service anyway. It names the updated compose services too,
         // unless one of them has that same name, or all were updated.
-        let is_whole = names.contains(&report.name) || names.len() >= record.services().count();
-        // Nor are the names repeated if `versions` has them already, as in "web 1.3, db 17.2".
+        let is_whole = names.contains(&report.name) || names.len() >= new_record.services().count();
+        // Nor are the names repeated if the versions have them, as in "web 1.3, db 17.2".
         let is_named =
             versions.iter().any(|it| names.iter().any(|name| it.starts_with(&format!("{name} "))));
         Deed::Updated { parts: (!is_whole && !is_named).then(|| listed(names)), versions }

@@ -58,13 +58,11 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         return;
     }
     // Waiting while other hosts take their turn to update is no failure.
-    let (result, error) = if report.awaits_turn() {
+    let (result, error) = if report.awaits_other_hosts() {
         (Outcome::Deferred, None)
     } else {
         (result, report.error.as_ref())
     };
-    // `Known` wraps a value for storing. `gate` says if enough peer hosts were healthy for a
-    // change.
     let status = RunStatus {
         result: Known(at_rest(result)),
         error: error.map(StoredProblem::from),
@@ -108,7 +106,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
             .as_ref()
             .map(|entry| headline::deed(report, entry, &record, || saved_since(cx, began))),
         deployed,
-        asides: report.questions().map(|it| it.asides.clone()).unwrap_or_default(),
+        asides: report.wait_report().map(|it| it.news.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: warnings_of(report, &[Cause::Unchecked]),
         change_warnings: warnings_of(report, &of_change()),
@@ -167,15 +165,15 @@ fn fails_beside_git(cx: &Context<'_>, report: &ServiceReport) -> bool {
 }
 
 /// Wraps the output of failed containers (the `evidence`) in an entry, for a run that has tried no
-/// action. `id` is the number of the current release. This entry is no part of the history.
+/// action. This entry is no part of the history.
 fn only_output(
     cx: &Context<'_>,
     report: &ServiceReport,
     status: &RunStatus,
-    id: u64,
+    current_release: u64,
 ) -> Option<HistoryEntry> {
     (!report.evidence.is_empty()).then(|| HistoryEntry {
-        id,
+        id: current_release,
         at: status.since,
         last_at: status.since,
         times: 1,
@@ -200,7 +198,7 @@ fn only_output(
 /// Returns the warning that `docker compose up` by hand would start an undeployed version, unless
 /// the run before had the same warning.
 fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem> {
-    let warning = StoredProblem::from(report.starts_by_hand()?);
+    let warning = StoredProblem::from(report.starts_by_hand_warning()?);
     let before = History::read_status(&cx.state, &report.name).unwrap_or_default();
     (!before.warnings.contains(&warning)).then_some(warning)
 }
@@ -289,7 +287,8 @@ fn beside_actions(report: &ServiceReport) -> impl Iterator<Item = PendingService
 }
 
 /// Lists the versions that have failed since the run `began`, and are now kept from being deployed
-/// again (quarantined). `with` names the failed compose service that took this one back with it.
+/// again (quarantined). If a version went back because another compose service has failed, its
+/// entry names that one.
 fn quarantined_since(record: &Record, began: DateTime<Utc>) -> Vec<PastQuarantine> {
     let mut failed = Vec::new();
     for (project, services) in &record.quarantine {
@@ -333,7 +332,7 @@ fn entry(
     let wanted = [&report.tried[..], &report.failed_builds].concat();
     // Find out whether git has caused the change. If so, credit the commit that really touched the
     // service, which may be older than the target.
-    let (by_commit, causes) = causes(&wanted, baseline, moved(cx, baseline));
+    let (by_commit, causes) = causes(&wanted, baseline, has_changed_files(cx, baseline));
     let caused_by = by_commit.then(|| earlier_cause(cx, baseline)).flatten();
     let about = cx.git.author_and_subject(caused_by.as_ref().unwrap_or(&baseline.commit));
     let about = about.inspect_err(|problem| log::debug!("{problem}")).ok();
@@ -368,7 +367,7 @@ fn entry(
             .iter()
             .map(|cause| hide(cause))
             .chain(approvals(&record, report))
-            .chain(report.questions().and_then(|it| it.accepted_by.clone()))
+            .chain(report.wait_report().and_then(|it| it.acceptance_note.clone()))
             .chain(by_hand)
             .collect(),
         beside_git: !by_commit,
@@ -379,7 +378,7 @@ fn entry(
 
 /// Returns true if files that the service uses differ between the commit of the previous release
 /// and the one that is deployed now, or if this is the first deployment.
-fn moved(cx: &Context<'_>, baseline: &Baseline) -> bool {
+fn has_changed_files(cx: &Context<'_>, baseline: &Baseline) -> bool {
     let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
     // If git fails, the commit is the most likely cause.
     from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
@@ -414,31 +413,29 @@ fn containers_after(cx: &Context<'_>, tried: &[Action]) -> Vec<Container> {
         .collect()
 }
 
-/// Describes one action for the history. The run `began` at this time, and `record` and
-/// `containers` are the state after it.
+/// Describes one action for the history.
 fn past_action(
     cx: &Context<'_>,
     report: &ServiceReport,
     action: &Action,
-    record: &Record,
-    containers: &[Container],
-    began: DateTime<Utc>,
+    new_record: &Record,
+    present_containers: &[Container],
+    run_began: DateTime<Utc>,
 ) -> PastAction {
-    // `order` says whether the new container started before the old one stopped, where that was
-    // wanted.
-    let (key, order) = (action.key(), report.orders.get(&action.key()));
+    let (key, update_order) = (action.key(), report.orders.get(&action.key()));
     // True if this compose service itself has failed in this run.
     let has_failed =
-        record.last_quarantine(&key).is_some_and(|it| it.since >= began && it.is_culprit());
-    // `left` is the reference that a rollback by hand has replaced. It is shown as the image
-    // `before`, unless the new image is named only by its id. The reference in the release is then
-    // the only name to show.
+        new_record.last_quarantine(&key).is_some_and(|it| it.since >= run_began && it.is_culprit());
+    // After a rollback by hand, the reference that it has replaced is shown as the image `before`,
+    // unless the new image is named only by its id. The reference in the release is then the only
+    // name to show.
     let is_named = action.image.declared.as_ref().is_some_and(|it| !it.starts_with("sha256:"));
-    let left = report.baseline.left_by_order.get(&key).filter(|_| is_named);
+    let replaced_reference = report.baseline.images_before_rollback.get(&key).filter(|_| is_named);
     // A change that is still unverified (it has an attempt) gets no figure for its downtime.
-    let outage = report.outages.get_key_value(&key).filter(|_| record.attempt(&key).is_none());
-    let now = containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone());
-    let tried = quarantined_image(record, action, began);
+    let outage = report.outages.get_key_value(&key).filter(|_| new_record.attempt(&key).is_none());
+    let now =
+        present_containers.iter().find(|it| it.belongs_to(&key)).map(|it| it.image_id.0.clone());
+    let tried = quarantined_image(new_record, action, run_began);
     // `versions` describes the tag, which may have moved although the container kept its image.
     let has_stayed = tried.is_none() && now.is_some() && now == action.image.running;
     PastAction {
@@ -454,21 +451,21 @@ fn past_action(
             None
         },
         image: ImageChange {
-            before: left.or(report.baseline.images.get(&key)).cloned(),
+            before: replaced_reference.or(report.baseline.images.get(&key)).cloned(),
             running: action.image.running.clone(),
             declared: action.image.declared.clone(),
             now,
             tried,
             versions: action.image.versions.clone().filter(|_| action.makes() && !has_stayed),
         },
-        down_ms: match order {
+        down_ms: match update_order {
             // The old container served until the new one took over.
             Some(Order::StartFirst) => report.error.is_none().then_some(0),
             Some(Order::StopFirst(_)) | None => outage.and_then(|(key, outage)| {
-                downtime::total(cx.clients, containers, key, outage, has_failed)
+                downtime::total(cx.clients, present_containers, key, outage, has_failed)
             }),
         },
-        stopped_first: order.and_then(Order::obstacle).map(str::to_owned),
+        stopped_first: update_order.and_then(Order::stop_first_reason).map(str::to_owned),
     }
 }
 

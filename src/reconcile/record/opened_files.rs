@@ -16,34 +16,33 @@ use crate::state::{Record, StateDir, releases};
 use crate::sys::disk::files::Files;
 
 /// Deletes the decrypted files that a service no longer needs, and updates their list (`opened`) in
-/// its new `record`. `before` is the record from before the run. Returns true if the list has
-/// changed, so that the record has to be stored again.
+/// its new record. Returns true if the list has changed, so that the record has to be stored again.
 pub fn tidy(
     cx: &Context<'_>,
     service: &str,
     stacks: &Stacks,
-    record: &mut Record,
-    before: &Record,
+    new_record: &mut Record,
+    old_record: &Record,
 ) -> bool {
     // The files that git's version of the stacks uses.
     let mut needed: BTreeSet<PathBuf> =
         stacks.list.iter().flat_map(|it| it.resolved.opened.values().cloned()).collect();
     // All of them are listed already, and no new release can have made a listed file obsolete.
-    if needed.is_subset(&record.opened)
-        && (record.opened.is_empty() || record.release == before.release)
+    if needed.is_subset(&new_record.opened)
+        && (new_record.opened.is_empty() || new_record.release == old_record.release)
     {
         return false;
     }
     // The current release and the earlier ones need their files too, for healing and rollbacks.
     let earlier = releases::load(&cx.state, service);
-    let all = earlier.iter().flat_map(|it| it.services()).chain(record.services());
+    let all = earlier.iter().flat_map(|it| it.services()).chain(new_record.services());
     needed.extend(all.flat_map(|(_, past)| {
         opened::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
-    let unneeded = &record.opened - &needed;
+    let unneeded = &new_record.opened - &needed;
     // A file that cannot be deleted yet stays in the list, so that a later run tries again.
-    record.opened = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
-    record.opened != before.opened
+    new_record.opened = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
+    new_record.opened != old_record.opened
 }
 
 /// Deletes decrypted `files`, except those that the record of a service other than `owner` lists.

@@ -45,7 +45,7 @@ pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
 }
 
 /// Publishes the problems of a pass like [`pass`], and decides whether people are notified of a
-/// failed fetch. `missed` is the error of the fetch, if this pass is the first to report it.
+/// failed fetch. Only the first pass to report a failed fetch is given its error.
 ///
 /// A single failed fetch is common on a poor link, so the event stream stores it without notifying
 /// people. They are normally notified when the next fetch fails too.
@@ -53,22 +53,23 @@ pub(crate) fn poll(
     clients: &Clients<'_>,
     config: &Config,
     report: &Report,
-    missed: Option<&Problem>,
+    new_fetch_error: Option<&Problem>,
 ) {
     // If this fetch has failed, `StillUnreachable` notifies people of a stored failure that they
     // have not heard of yet. Without such a stored failure it does nothing.
-    let announce_miss = || missed.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
+    let announce_failure =
+        || new_fetch_error.inspect(|it| event(clients, config, Event::StillUnreachable(it)));
     // At this point only the failure of an earlier fetch can be stored, so this is the second one.
-    announce_miss();
+    announce_failure();
     // This stores the present failure, if there is one.
     pass(clients, config, report);
     // In two cases people are notified of the very first failure. After a pass on request
     // (`Wanted`), as by a webhook, no other fetch may follow for a long time. And with a read-only
     // state directory the failure cannot be stored, so every failure would look like the first.
     if clients.trigger == Trigger::Wanted.name()
-        || missed.is_some() && is_read_only(&config.state_dir)
+        || new_fetch_error.is_some() && is_read_only(&config.state_dir)
     {
-        announce_miss();
+        announce_failure();
     }
 }
 

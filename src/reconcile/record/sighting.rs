@@ -125,13 +125,13 @@ fn matters(record: &Record, report: &ServiceReport, key: &ServiceKey) -> bool {
     }
 }
 
-/// Says whether the service `name` is down, partly down, in doubt or serving, as a category
-/// and as a sentence. `health` has the compose services that users would miss. `doubt` is a reason
-/// not to trust containers that look well.
+/// Says whether the service `name` is down, partly down, in doubt or serving, as a category and as
+/// a sentence. It judges by the `health` of the compose services that users would miss, and trusts
+/// containers that look well only without a reason for doubt.
 fn runs_now(
     name: &str,
     health: &BTreeMap<ServiceKey, Health>,
-    doubt: Option<String>,
+    reason_for_doubt: Option<String>,
 ) -> (Serving, String) {
     use Health::{
         Crashing, Down, Finished, Healthy, Running, Starting, Stopped, Unhealthy, Unknown,
@@ -158,7 +158,7 @@ fn runs_now(
     let unknown =
         names_with(&[Starting, Unknown]).map(|it| format!("the health of {it} is not known yet"));
     // Nothing is known to be down. Give the strongest reason for uncertainty, if there is one.
-    match doubt.or(unknown) {
+    match reason_for_doubt.or(unknown) {
         Some(why) => (Serving::Unverified, format!("{name} runs, but {why}.")),
         None => (Serving::OldVersion, "The old version serves.".to_owned()),
     }

@@ -1,4 +1,4 @@
-//! Finds in the report of a service the open problem that its notices tell of.
+//! Finds the open problem in the report of a service, for its notices.
 
 use super::{Outcome, ServiceReport};
 use crate::decide::next_command::NextCommand;
@@ -12,14 +12,14 @@ impl ServiceReport {
     /// that moves so often that its image never gets old enough to be deployed.
     pub fn lasting(&self) -> Option<Lasting> {
         let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
-        Some(Lasting { findings, ..self.first_problem()? })
+        Some(Lasting { findings, ..self.most_urgent_problem()? })
     }
 
-    /// The most urgent problem: an error, then a change that was left unverified, then a refusal,
-    /// then an image that is too new.
-    fn first_problem(&self) -> Option<Lasting> {
+    /// An error comes first, then a change that was left unverified, then a refusal, then an image
+    /// that is too new.
+    fn most_urgent_problem(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
-        if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_turn()) {
+        if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_other_hosts()) {
             // `undone` tells the rollbacks of two commits apart, so that both are announced.
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
             return Some(Lasting { undone, ..Lasting::of(problem, result) });
@@ -34,27 +34,30 @@ impl ServiceReport {
                 "look at its logs; the next run looks again",
             ));
         }
-        if self.awaits_turn() {
+        if self.awaits_other_hosts() {
             return None;
         }
-        // List the changes that cannot go on without a person.
-        let mut stuck = Vec::new();
+        let mut waiting_changes = Vec::new();
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
-            stuck.push(format!("{}: {}", action.compose_service, action.detail));
+            waiting_changes.push(format!("{}: {}", action.compose_service, action.detail));
         }
-        let consent = self.questions().and_then(|it| it.consent.as_ref());
-        if stuck.is_empty() && result == Outcome::Refused {
-            stuck = consent.map_or(vec!["a change is refused".to_owned()], |it| it.changes.clone());
+        let consent = self.wait_report().and_then(|it| it.consent_request.as_ref());
+        if waiting_changes.is_empty() && result == Outcome::Refused {
+            waiting_changes =
+                consent.map_or(vec!["a change is refused".to_owned()], |it| it.changes.clone());
         }
-        if stuck.is_empty() {
-            let restless = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
-            return Some(Lasting { name: EventName::Stale, ..Lasting::of(restless, result) });
+        if waiting_changes.is_empty() {
+            let too_new = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
+            return Some(Lasting { name: EventName::Stale, ..Lasting::of(too_new, result) });
         }
         let (message, advice) =
-            consent.and_then(|it| self.of_moved_mounts(it)).unwrap_or_else(|| {
-                let ways =
+            consent.and_then(|it| self.moved_mounts_refusal(it)).unwrap_or_else(|| {
+                let consent_advice =
                     String::from_iter(consent.map(|it| format!("; {}", it.advice(&self.name))));
-                (stuck.join("; "), format!("see `renew plan --service {}`{ways}", self.name))
+                (
+                    waiting_changes.join("; "),
+                    format!("see `renew plan --service {}`{consent_advice}", self.name),
+                )
             });
         let refusal = Lasting::new(EventName::Refused, "refused", &message, &advice);
         // A refusal with the same message is announced again if the line that a person has to
@@ -63,14 +66,15 @@ impl ServiceReport {
         Some(Lasting { undone, ..refusal })
     }
 
-    /// The message and the advice of the commonest refusal: all that is refused are mounts with a new source.
-    fn of_moved_mounts(&self, request: &ConsentRequest) -> Option<(String, String)> {
+    /// The message and the advice for the commonest refusal, in which every refused change gives a
+    /// mount a new source.
+    fn moved_mounts_refusal(&self, request: &ConsentRequest) -> Option<(String, String)> {
         let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
-        let stuck = Vec::from_iter(self.actions.iter().filter(|it| it.reason.needs_operator()));
-        if stuck.is_empty() || stuck.iter().any(|action| action.gist != moves_mount) {
+        let waiting = Vec::from_iter(self.actions.iter().filter(|it| it.reason.needs_operator()));
+        if waiting.is_empty() || waiting.iter().any(|action| action.gist != moves_mount) {
             return None;
         }
-        let names = Vec::from_iter(stuck.iter().map(|it| it.compose_service.as_str())).join(", ");
+        let names = Vec::from_iter(waiting.iter().map(|it| it.compose_service.as_str())).join(", ");
         let changes = request.changes.join("; ");
         let message = format!(
             "{names} is left as it is, because the change would start it without its data: {changes}"

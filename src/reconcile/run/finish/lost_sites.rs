@@ -407,7 +407,7 @@ fn enter_losses(plan: &Plan, known: &KnownSites, report: &mut ServiceReport) {
 
 /// Makes a `problem` the error of a run that has none.
 fn fail(report: &mut ServiceReport, problem: Problem) {
-    if report.error.is_none() || report.awaits_turn() {
+    if report.error.is_none() || report.awaits_other_hosts() {
         (report.error, report.result) = (Some(problem), Some(Outcome::Failed));
     }
 }

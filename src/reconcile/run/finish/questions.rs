@@ -11,7 +11,7 @@ use crate::decide::plan::{Action, Reason};
 use crate::decide::settings::Block;
 use crate::events::{Aside, EventName, Remedy};
 use crate::problem::Cause;
-use crate::reconcile::report::Questions;
+use crate::reconcile::report::WaitReport;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -21,12 +21,12 @@ use crate::state::Record;
 use crate::state::record::pending::PendingChange;
 
 /// Finds the news by comparing the `old` record, with which the run began, with the stored one.
-pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> Questions {
+pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> WaitReport {
     // All is well with every compose service, so nothing waits.
     if plan.actions.iter().all(Action::is_quiet) {
-        return Questions::default();
+        return WaitReport::default();
     }
-    let Ok(new) = scope.cx.state.record(scope.name()) else { return Questions::default() };
+    let Ok(new) = scope.cx.state.record(scope.name()) else { return WaitReport::default() };
     let advice = advice(scope.name(), &new);
     let mut asides = Vec::new();
     // `told_by` names the event that gives the same news, should the run send it anyway.
@@ -75,10 +75,11 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     // longer listed in the record.
     let used_consent =
         old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
-    Questions {
-        accepted_by: used_consent.map(|given| format!("accepted by {} ({})", given.by, given.id)),
-        consent: new.pending.consent.request,
-        asides,
+    WaitReport {
+        acceptance_note: used_consent
+            .map(|given| format!("accepted by {} ({})", given.by, given.id)),
+        consent_request: new.pending.consent.request,
+        news: asides,
     }
 }
 

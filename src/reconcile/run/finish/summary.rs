@@ -169,8 +169,8 @@ pub fn finish(
     }
     if let Some(remarks) = &mut report.remarks {
         remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
-        remarks.questions = questions::after_run(scope, plan, record, applied);
-        report.notes.extend(remarks.questions.notes(scope.name(), &plan.actions));
+        remarks.wait_report = questions::after_run(scope, plan, record, applied);
+        report.notes.extend(remarks.wait_report.notes(scope.name(), &plan.actions));
     }
     if !scope.is_rollback() {
         host_files::add_to_failure(outcome, report);
@@ -310,7 +310,7 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     // For a rollback by hand (an order), note the images that it goes back from.
     if record.order.is_some() {
         let before = record.before_order(OrderStage::Open);
-        baseline.left_by_order =
+        baseline.images_before_rollback =
             before.services().map(|(key, it)| (key, it.image.clone())).into_map();
     }
     // List the files that compose has read and git does not have. Those that were written since the
