@@ -146,7 +146,7 @@ fn compose_file(input: &[u8]) -> Option<u64> {
     assert!(files.iter().all(|path| path.is_absolute()), "{files:?}");
     let mut selection = Selection::default();
     selection.add_names(&text);
-    let meant: Vec<bool> = text.lines().map(|line| selection.includes(line)).collect();
+    let included_lines: Vec<bool> = text.lines().map(|line| selection.includes(line)).collect();
     let env_files = [(PathBuf::from("/srv/shop/.env"), text.to_string())];
     let unset = unset_variables(&text, &env_files);
     let end = foreign::last_word(&text);
@@ -156,7 +156,7 @@ fn compose_file(input: &[u8]) -> Option<u64> {
     assert_eq!(needed::replace_path(&redirected, "/etc/", "/copy/etc/"), redirected);
     let shows_all = profiles::shows_all(input);
     let targets: Vec<&Path> = targets_of("$A", &text).collect();
-    if files.is_empty() { None } else { seen(&(files, meant, unset, shows_all, targets)) }
+    if files.is_empty() { None } else { seen(&(files, included_lines, unset, shows_all, targets)) }
 }
 
 /// Reads lines of `PATH -> TARGET`. Checks that a path reported as inside the tree is inside and

@@ -160,9 +160,9 @@ impl Observation {
     }
 }
 
-/// Collects the planner's input for `desired`, which is what git declares. If some changes have to
-/// wait, it also covers the `fallback`: the same stacks, in which each waiting compose service is
-/// described by its current release.
+/// Collects the planner's input for what git declares. If some changes have to wait, it also covers
+/// the `fallback`: the same stacks, in which each waiting compose service is described by its
+/// current release.
 ///
 /// # Errors
 /// Fails if the engine does not answer. A registry that does not answer counts as unknown.
@@ -317,7 +317,8 @@ fn with_attempts(
     containers: &[Container],
     joins: &mut Joins<'_>,
 ) -> (Record, BTreeSet<ServiceKey>) {
-    let files = stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
+    let repo_compose_files =
+        stacks.list.iter().map(|stack| stack.files_label(cx.git.top())).collect();
     // The *goal* of an attempt is the version that it deploys. If git no longer declares that
     // version, compose is not asked about the container: it is replaced anyway.
     let origin = |container: &Container, goal: &ServiceRecord| {
@@ -328,10 +329,17 @@ fn with_attempts(
             made_from(cx, stacks, record.service(&container.key()), container, &joins)
         })
     };
-    let has_files = |container: &Container, goal: &ServiceRecord| {
+    let has_configs_and_secrets = |container: &Container, goal: &ServiceRecord| {
         has_files(cx, stacks, &goal.definition, container).unwrap_or(true)
     };
-    interrupted::apply_attempts(record, containers, &cx.state.models(), &files, origin, has_files)
+    interrupted::apply_attempts(
+        record,
+        containers,
+        &cx.state.models(),
+        &repo_compose_files,
+        origin,
+        has_configs_and_secrets,
+    )
 }
 
 /// Lists the current and the outgoing containers. If a compose service is not `wanted`, all its
@@ -392,9 +400,10 @@ fn abandoned_additions(desired: &Desired, record: &Record, containers: &[Contain
     let was_tried =
         |key: &ServiceKey| record.attempt(key).is_some() || record.last_quarantine(key).is_some();
     let mut keys: Keys = containers.iter().map(Container::key).filter(was_tried).collect();
-    // `leaving` means that the whole service is taken down. `desired` is then empty, which does not
-    // show that git has dropped anything.
-    keys.retain(|key| desired.leaving.is_none() && desired.service(key).is_none());
+    // A service that is taken down declares nothing, which does not show that git has dropped
+    // anything.
+    let is_taken_down = desired.leaving.is_some();
+    keys.retain(|key| !is_taken_down && desired.service(key).is_none());
     keys.retain(|key| !was_released(record, key));
     keys
 }

@@ -106,7 +106,7 @@ impl<'a> Scripts<'a> {
     }
 
     /// The whole environment of a script. It inherits nothing from renew.
-    fn env(&self, key: &str, actions: &[Action]) -> Vec<(&'static str, OsString)> {
+    fn env(&self, setting: &str, actions: &[Action]) -> Vec<(&'static str, OsString)> {
         let mut list = String::new();
         for action in actions {
             let (step, reason) = (action.verb(), action.reason.name());
@@ -117,7 +117,7 @@ impl<'a> Scripts<'a> {
             ("PATH", sys::env::search_path()),
             ("HOME", sys::disk::trust::home().into()),
             ("LANG", "C.UTF-8".into()),
-            ("RENEW_SCRIPT", key.into()),
+            ("RENEW_SCRIPT", setting.into()),
             ("RENEW_SERVICE", self.service.name.as_str().into()),
             ("RENEW_COMMIT", self.cx.target.id.as_str().into()),
             ("RENEW_PREVIOUS_COMMIT", self.previous.as_str().into()),
@@ -127,20 +127,20 @@ impl<'a> Scripts<'a> {
         env
     }
 
-    /// Runs the script at `path`. `key` is the name of its setting, such as `pre_script`. A failure
-    /// carries the last lines of the script's output.
+    /// Runs the script at `path`, which a `setting` such as `pre_script` names. A failure carries
+    /// the last lines of the script's output.
     fn run(
         &self,
-        key: &str,
+        setting: &str,
         path: &Path,
         env: Vec<(&'static str, OsString)>,
         stacks: &Stacks,
     ) -> Result<(), Problem> {
-        let program = self.export(key, path)?;
+        let program = self.export(setting, path)?;
         // The script may print secrets from the files beside it.
         stacks.keep_secret(self.cx.git.top(), self.cx.resolver.export()?.root());
-        log::info!("{}: running {key} {}", self.service.name.as_str(), path.display());
-        self.cx.clients.show(Doing::new(Phase::Running, key));
+        log::info!("{}: running {setting} {}", self.service.name.as_str(), path.display());
+        self.cx.clients.show(Doing::new(Phase::Running, setting));
         let mut job = Job::new(&program, self.service.timeouts.script);
         job.cwd = Some(self.cx.git.top().join(self.cx.git.base()));
         job.output = Output::Together;
@@ -148,7 +148,7 @@ impl<'a> Scripts<'a> {
         job = env.into_iter().fold(job, |job, (name, value)| job.env(name, value));
         let (ending, output) = match self.cx.clients.exec.run(&job) {
             Ok(done) if done.ok() => {
-                log::debug!("{key} said: {}", done.complaint());
+                log::debug!("{setting} said: {}", done.complaint());
                 return Ok(());
             }
             Ok(done) => (done.exit.to_string(), done.complaint()),
@@ -156,7 +156,7 @@ impl<'a> Scripts<'a> {
                 (format!("did not finish within {} s (timeouts.script)", limit.as_secs()), output)
             }
             Err(ExecError::Cancelled) => return Err(Problem::interrupted()),
-            Err(error) => return Err(self.cannot_run(key, path, &program, &error)),
+            Err(error) => return Err(self.cannot_run(setting, path, &program, &error)),
         };
         // Secrets are hidden first, because a secret that is cut in half would not be recognised.
         let output = match last_lines(&secrets::hide(&output)) {
@@ -166,16 +166,16 @@ impl<'a> Scripts<'a> {
         Err(Problem::new(
             Trouble::Refused,
             Cause::PreScript,
-            format!("{key} {} {ending}{output}", self.label(path)),
+            format!("{setting} {} {ending}{output}", self.label(path)),
             "nothing was stopped, and the next run calls the script again; \
              if the script is wrong, fix it in git",
         ))
     }
 
     /// Exports a script of the target with the files beside it, and returns its executable path.
-    fn export(&self, key: &str, path: &Path) -> Result<PathBuf, Problem> {
+    fn export(&self, setting: &str, path: &Path) -> Result<PathBuf, Problem> {
         let fail = |reason: Cause, what: &str, resolution: String| {
-            let message = format!("{key} {} {what}", self.label(path));
+            let message = format!("{setting} {} {what}", self.label(path));
             Err(Problem::setup(reason, message, resolution))
         };
         let export = self.cx.resolver.whole_export()?;
@@ -184,12 +184,12 @@ impl<'a> Scripts<'a> {
         export.refuse_submodule(&path)?;
         let name = path.to_string_lossy();
         let Some(entry) = export.entry(&name) else {
-            let resolution = format!("correct {key}, or push the file");
+            let resolution = format!("correct {setting}, or push the file");
             return fail(Cause::ScriptMissing, "is not there", resolution);
         };
         let place = export.root().join(&path);
         if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
-            let resolution = format!("name the file itself in {key}");
+            let resolution = format!("name the file itself in {setting}");
             return fail(Cause::ScriptUnusable, "is a folder, not a file", resolution);
         }
         if entry.kind == EntryKind::LeftOut {
@@ -206,13 +206,13 @@ impl<'a> Scripts<'a> {
             return fail(Cause::ScriptUnusable, what, resolution);
         }
         write_program(&place, &content).map_err(|cause| {
-            let message = format!("cannot write {key} to {}: {cause}", place.display());
+            let message = format!("cannot write {setting} to {}: {cause}", place.display());
             Problem::setup(Cause::Export, message, "free space there, or make it writable")
         })?;
         Ok(place)
     }
 
-    fn cannot_run(&self, key: &str, path: &Path, program: &Path, error: &ExecError) -> Problem {
+    fn cannot_run(&self, setting: &str, path: &Path, program: &Path, error: &ExecError) -> Problem {
         let dir = self.cx.state.temp();
         let (why, resolution) = match error {
             ExecError::NotFound(_) => (
@@ -228,7 +228,7 @@ impl<'a> Scripts<'a> {
             }
             other => (other.to_string(), ""),
         };
-        let message = format!("{key} {} cannot be run: {why}", self.label(path));
+        let message = format!("{setting} {} cannot be run: {why}", self.label(path));
         Problem::setup(Cause::ScriptUnusable, message, resolution)
     }
 
@@ -245,7 +245,7 @@ fn new_images(actions: &[Action], observed: &Observed) -> String {
         let image = observed.image_of(&action.key(), reference)?;
         let name = Reference::parse(reference).ok()?.named()?.familiar_name();
         // Choose a digest that the local image has under this name. The one that the registry has
-        // reported for the tag (`meant`) is preferred.
+        // reported for the tag is preferred.
         let mut digests = image.meant.iter().chain(&image.digests);
         let digest = digests
             .find(|it| image.digests.contains(*it) && it.split('@').next() == Some(&name))?;

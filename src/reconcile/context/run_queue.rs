@@ -34,7 +34,7 @@ struct Lineup {
     /// Services whose present run ended early and is repeated.
     postponed: BTreeSet<String>,
     /// Parked services that get another run after the present one.
-    again: BTreeSet<String>,
+    to_run_again: BTreeSet<String>,
     /// The number of repairs that each service has asked of each other.
     n_repairs: BTreeMap<(String, String), usize>,
     /// The postponements since a run last finished.
@@ -44,14 +44,14 @@ struct Lineup {
     /// Services in a handover. Their runs wait for a busy service lock.
     partners: BTreeSet<String>,
     /// The handover partners that follow each run, even if the pass did not include them.
-    next: BTreeMap<String, Vec<String>>,
+    next_partners: BTreeMap<String, Vec<String>>,
     /// The shared resources of unfinished runs, the oldest first.
-    occupied: Vec<(String, SharedResources)>,
+    registrations: Vec<(String, SharedResources)>,
     /// For each queued service, the runs that must end before its own begins. Those are parked or
     /// have registered their shared resources earlier, so the waiting is never circular.
-    after: BTreeMap<String, BTreeSet<String>>,
+    waits_for: BTreeMap<String, BTreeSet<String>>,
     /// Services that get one more run when all others have ended, to wait for their sites.
-    last: BTreeSet<String>,
+    to_run_last: BTreeSet<String>,
     /// True once those runs have been queued.
     is_closing: bool,
 }
@@ -85,12 +85,12 @@ impl RunQueue {
     /// Takes the first service whose run may begin now.
     pub fn pop(&self) -> Option<String> {
         let lineup = &mut *self.0.borrow_mut();
-        if lineup.queued.is_empty() && lineup.parked.is_empty() && !lineup.last.is_empty() {
+        if lineup.queued.is_empty() && lineup.parked.is_empty() && !lineup.to_run_last.is_empty() {
             lineup.is_closing = true;
-            lineup.pending.extend(lineup.last.iter().cloned());
-            lineup.queued.extend(std::mem::take(&mut lineup.last));
+            lineup.pending.extend(lineup.to_run_last.iter().cloned());
+            lineup.queued.extend(std::mem::take(&mut lineup.to_run_last));
         }
-        let at = lineup.queued.iter().position(|name| !lineup.after.contains_key(name))?;
+        let at = lineup.queued.iter().position(|name| !lineup.waits_for.contains_key(name))?;
         let name = lineup.queued.remove(at)?;
         // Every remaining run has been postponed since one last finished, and none is parked: they
         // all wait for each other.
@@ -110,7 +110,7 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         lineup.parked.insert(name.to_owned());
         for partner in lineup.queue_partners(name) {
-            lineup.after.insert(partner, BTreeSet::from([name.to_owned()]));
+            lineup.waits_for.insert(partner, BTreeSet::from([name.to_owned()]));
         }
     }
 
@@ -120,7 +120,7 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         let is_postponed = lineup.postponed.remove(name);
         // The run was postponed to wait for certain other runs (see `defer_if_related`).
-        if is_postponed && lineup.after.contains_key(name) {
+        if is_postponed && lineup.waits_for.contains_key(name) {
             // The run keeps its shared resources, so that the services that depend on it stay
             // behind it.
             lineup.queued.push_back(name.to_owned());
@@ -128,9 +128,9 @@ impl RunQueue {
         }
         lineup.release(name);
         let partners = lineup.queue_partners(name);
-        lineup.next.remove(name);
+        lineup.next_partners.remove(name);
         // Another run has asked for a further run of this service while it was parked.
-        if lineup.again.remove(name) && !is_postponed {
+        if lineup.to_run_again.remove(name) && !is_postponed {
             lineup.queued.push_back(name.to_owned());
             return partners;
         }
@@ -146,41 +146,43 @@ impl RunQueue {
         // then waits for the parked runs, and the postponement is no sign of a deadlock.
         match lineup.parked.is_empty() {
             true => lineup.n_postponed += 1,
-            false => drop(lineup.after.insert(name.to_owned(), lineup.parked.clone())),
+            false => drop(lineup.waits_for.insert(name.to_owned(), lineup.parked.clone())),
         }
         partners
     }
 
     /// Registers the shared resources of a run until it ends.
-    pub fn occupy(&self, name: &str, resources: SharedResources) {
-        let occupied = &mut self.0.borrow_mut().occupied;
-        match occupied.iter_mut().find(|(owner, _)| owner == name) {
+    pub fn register_resources(&self, name: &str, resources: SharedResources) {
+        let registrations = &mut self.0.borrow_mut().registrations;
+        match registrations.iter_mut().find(|(owner, _)| owner == name) {
             Some((_, earlier)) => *earlier = resources,
-            None => occupied.push((name.to_owned(), resources)),
+            None => registrations.push((name.to_owned(), resources)),
         }
     }
 
     /// Returns true if an unfinished run has shared resources.
-    pub fn has_occupied(&self) -> bool {
-        !self.0.borrow().occupied.is_empty()
+    pub fn has_registrations(&self) -> bool {
+        !self.0.borrow().registrations.is_empty()
     }
 
     /// Lines a service up behind the older and the parked runs whose shared resources overlap with
     /// its own. Returns true if there are any; the caller then postpones its run.
     pub fn defer_if_related(&self, name: &str) -> bool {
-        let Lineup { occupied, parked, after, .. } = &mut *self.0.borrow_mut();
-        let Some(at) = occupied.iter().position(|(owner, _)| owner == name) else { return false };
-        let own = &occupied[at].1;
-        for (index, (other, theirs)) in occupied.iter().enumerate() {
-            // `occupied` is in the order of registration. A later run goes first only if it is
-            // parked, and so is under way already.
+        let Lineup { registrations, parked, waits_for, .. } = &mut *self.0.borrow_mut();
+        let Some(at) = registrations.iter().position(|(owner, _)| owner == name) else {
+            return false;
+        };
+        let own = &registrations[at].1;
+        for (index, (other, theirs)) in registrations.iter().enumerate() {
+            // A run that has registered later goes first only if it is parked, and so is under way
+            // already.
             let goes_first = index < at || index > at && parked.contains(other);
             if goes_first && (own.disturbs(theirs) || theirs.disturbs(own)) {
                 log::debug!("{name} comes after {other}: one could disturb the other");
-                after.entry(name.to_owned()).or_default().insert(other.clone());
+                waits_for.entry(name.to_owned()).or_default().insert(other.clone());
             }
         }
-        after.contains_key(name)
+        waits_for.contains_key(name)
     }
 
     /// Moves a service to the back of the queue once its present run returns.
@@ -196,7 +198,7 @@ impl RunQueue {
     /// Queues the handover partner of a service next, unless the partner has run already.
     pub fn run_partner_next(&self, name: &str, partner: &str) {
         let mut lineup = self.0.borrow_mut();
-        lineup.next.entry(name.to_owned()).or_default().push(partner.to_owned());
+        lineup.next_partners.entry(name.to_owned()).or_default().push(partner.to_owned());
         lineup.partners.extend([name.to_owned(), partner.to_owned()]);
     }
 
@@ -206,7 +208,7 @@ impl RunQueue {
         let lineup = &mut *self.0.borrow_mut();
         lineup.finished.remove(other);
         if lineup.parked.contains(other) {
-            lineup.again.insert(other.to_owned());
+            lineup.to_run_again.insert(other.to_owned());
         }
     }
 
@@ -228,14 +230,14 @@ impl RunQueue {
         let has_begun = !lineup.queued.iter().any(|queued| queued == name)
             && (lineup.pending.contains(name) || lineup.finished.contains(name));
         if has_begun && !lineup.is_closing {
-            lineup.last.insert(name.to_owned());
+            lineup.to_run_last.insert(name.to_owned());
         }
     }
 
     /// Returns true if the run of another service would come before a last run of `name`.
     pub fn has_earlier_runs(&self, name: &str) -> bool {
-        let Lineup { queued, parked, next, is_closing, .. } = &*self.0.borrow();
-        let partners = next.get(name).into_iter().flatten();
+        let Lineup { queued, parked, next_partners, is_closing, .. } = &*self.0.borrow();
+        let partners = next_partners.get(name).into_iter().flatten();
         !is_closing && queued.iter().chain(parked).chain(partners).any(|other| other != name)
     }
 
@@ -274,7 +276,7 @@ impl RunQueue {
 impl Lineup {
     /// Puts the partners of a run that have not begun at the front of the queue, and returns them.
     fn queue_partners(&mut self, name: &str) -> Vec<String> {
-        let mut partners = self.next.get(name).cloned().unwrap_or_default();
+        let mut partners = self.next_partners.get(name).cloned().unwrap_or_default();
         partners.retain(|other| {
             other != name && !self.finished.contains(other) && !self.parked.contains(other)
         });
@@ -288,8 +290,8 @@ impl Lineup {
     /// Frees the services that waited for a run.
     fn release(&mut self, name: &str) {
         self.parked.remove(name);
-        self.occupied.retain(|(owner, _)| owner != name);
-        self.after.retain(|_, earlier| {
+        self.registrations.retain(|(owner, _)| owner != name);
+        self.waits_for.retain(|_, earlier| {
             earlier.remove(name);
             !earlier.is_empty()
         });
@@ -385,7 +387,7 @@ mod tests {
                 while let Some(name) = queue.pop() {
                     let service = &services[name.parse::<usize>().unwrap()];
                     let [owns, uses] = [0, 1].map(|at| [service[at].to_owned()].into());
-                    queue.occupy(&name, SharedResources { owns, uses });
+                    queue.register_resources(&name, SharedResources { owns, uses });
                     assert!(!queue.is_deadlocked(&name), "{name} of {services:?}");
                     if queue.defer_if_related(&name) || queue.is_pending(service[3]) {
                         queue.postpone(&name);

@@ -44,9 +44,8 @@ pub struct Build {
     compose: Background,
     folder: TempDir,
     _notice: BuildNotice,
-    _builder: Lock,
-    /// The compose service.
-    name: String,
+    _build_lock: Lock,
+    compose_service: String,
     began: Duration,
     began_at: DateTime<Utc>,
 }
@@ -56,7 +55,7 @@ pub struct Build {
 ///
 /// # Errors
 /// Fails if the state directory cannot be written.
-pub fn take_builder(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
+pub fn take_build_lock(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
     let Some(lock) = cx.state.lock_builder()? else { return Ok(None) };
     if ChildRecord::end_leftover(&cx.state.running_build(), LEFTOVER_TIMEOUT, cx.clients.clock) {
         log::warn!("stopped a build that a killed run had left behind");
@@ -69,8 +68,8 @@ pub fn take_builder(cx: &Context<'_>) -> Result<Option<Lock>, Problem> {
 }
 
 impl Build {
-    /// Begins to build an image with the name `private`. `builder` is the build lock, and `bases`
-    /// has the private names of the base images that renew has built.
+    /// Begins to build an image under a private name. Base images that renew has built are used by
+    /// their private names too.
     ///
     /// # Errors
     /// Fails if the disk is low, or the sources cannot be written.
@@ -79,9 +78,9 @@ impl Build {
         service: &Service,
         source: &Source<'_>,
         resolver: &Resolver<'_>,
-        private: &str,
+        private_name: &str,
         bases: &OwnBases,
-        builder: Lock,
+        build_lock: Lock,
     ) -> Result<Build, Problem> {
         let (name, temp, clock) = (&source.key.service, cx.state.temp(), cx.clients.clock);
         check_floor(cx, name)?;
@@ -89,7 +88,7 @@ impl Build {
         let (began, began_at) = (clock.monotonic(), clock.now());
         let folder = TempDir::create_in(&temp).map_err(|cause| unwritable(&temp, &cause))?;
         let scope = Workspace { service, resolver, source, bases, folder: folder.path() }
-            .prepare(private)?;
+            .prepare(private_name)?;
         let mut job =
             cx.clients.compose()?.build(&scope, name, folder.path(), service.timeouts.build);
         job.record = Some(cx.state.running_build());
@@ -103,8 +102,8 @@ impl Build {
             compose,
             folder,
             _notice: notice,
-            _builder: builder,
-            name: name.clone(),
+            _build_lock: build_lock,
+            compose_service: name.clone(),
             began,
             began_at,
         })
@@ -115,7 +114,7 @@ impl Build {
     /// # Errors
     /// `build_failed`, with the last lines of the output.
     pub fn poll(&self, cx: &Context<'_>, service: &Service) -> Resumable<()> {
-        let (name, clock, result) = (&self.name, cx.clients.clock, self.compose.poll());
+        let (name, clock, result) = (&self.compose_service, cx.clients.clock, self.compose.poll());
         for line in self.for_people(cx, &self.compose.take_lines()).lines() {
             if !line.trim().is_empty() {
                 log::info!(target: PROGRESS_LOG, "{name} | {}", line.replace('\r', " "));
@@ -175,10 +174,14 @@ impl Build {
     }
 }
 
-/// The id of the image that the build of `name` has left under its `private` name.
-pub fn built_id(clients: &Clients<'_>, private: &str, name: &str) -> Result<ImageId, Problem> {
-    local_id(clients, private)?.ok_or_else(|| {
-        let message = format!("the build of {name} left no image in the engine");
+/// The id of the image that the build of a compose service has left under its private name.
+pub fn built_id(
+    clients: &Clients<'_>,
+    private_name: &str,
+    compose_service: &str,
+) -> Result<ImageId, Problem> {
+    local_id(clients, private_name)?.ok_or_else(|| {
+        let message = format!("the build of {compose_service} left no image in the engine");
         Problem::engine(Cause::BuildFailed, message, "the next run builds it again")
     })
 }

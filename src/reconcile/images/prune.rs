@@ -61,34 +61,32 @@ impl ImagesBeforePull {
 /// Tidies the images at the end of a run. If `web` has gone from image 1 to image 2, image 1 is
 /// recorded as a previous image, for a rollback. The images that thereby drop off that list are
 /// removed.
-///
-/// `before` is the record from before the run, and `record` is the new one. The service keeps
-/// `n_archived` releases beside the current one.
 pub fn supersede(
     cx: &Context<'_>,
     service: &Service,
-    before: &Record,
-    n_archived: usize,
-    record: &mut Record,
+    old_record: &Record,
+    n_earlier_releases: usize,
+    new_record: &mut Record,
     observation: &Observation,
 ) {
-    // Decide how many previous images each compose service keeps. `n_archived` can be more than
-    // `keep_releases` asks for. A built image has to stay as long as its release does, whereas a
-    // pulled one can be had again by its digest.
-    let has_builds = !record.images.built.is_empty();
-    let n_previous = if has_builds { n_archived } else { service.keep_releases.saturating_sub(1) };
+    // Decide how many previous images each compose service keeps. There can be more earlier
+    // releases than `keep_releases` asks for. A built image has to stay as long as its release
+    // does, whereas a pulled one can be had again by its digest.
+    let has_builds = !new_record.images.built.is_empty();
+    let n_previous =
+        if has_builds { n_earlier_releases } else { service.keep_releases.saturating_sub(1) };
     // This only updates the record's lists of previous images, and removes nothing from the engine.
     let has_replaced_image =
-        record.images.supersede(&before.projects, &record.projects, n_previous);
+        new_record.images.supersede(&old_record.projects, &new_record.projects, n_previous);
     // Remove the retainers that have no purpose any more. Their images stay.
-    remove_unneeded(cx, record, observation);
+    remove_unneeded(cx, new_record, observation);
     // In the containerd store, each image that a release needs has a second tag (`renew-kept:…`).
     // That tag has to go before `prune` may remove the image.
-    if !record.needed_images().eq(before.needed_images()) {
-        SecondTags::of(cx.clients, &cx.state, service.name.as_str()).update(service, record);
+    if !new_record.needed_images().eq(old_record.needed_images()) {
+        SecondTags::of(cx.clients, &cx.state, service.name.as_str()).update(service, new_record);
     }
     if has_replaced_image {
-        prune(cx, service, record, observation);
+        prune(cx, service, new_record, observation);
     }
 }
 

@@ -36,10 +36,10 @@ pub struct Pulls {
 /// The state of one pull. Times are monotonic.
 enum PullState {
     NotBegun,
-    /// Waits for a permit. `local` is the image that had the reference at the beginning.
+    /// Waits for a permit.
     Queued {
         began: Duration,
-        local: Option<ImageId>,
+        initial_image_id: Option<ImageId>,
         size: Expected,
     },
     Running(Box<Running>),
@@ -72,12 +72,11 @@ impl Pulls {
             match self.present.advance(cx, job, stall) {
                 // A registry cache may name a digest that it cannot deliver, and the tag may have
                 // moved on. So the pull is repeated by the tag. That is not allowed if
-                // `image_min_age` has chosen the digest (`aged`), because the tag may name a
-                // younger image.
+                // `image_min_age` has chosen the digest, because the tag may name a younger image.
                 Err(Halt::Failed(problem))
                     if problem.cause == Cause::ImageNotFound
                         && job.digest().is_some()
-                        && job.aged.is_none() =>
+                        && job.aged_digest.is_none() =>
                 {
                     job.naming = Naming::Private(None);
                     self.present = PullState::NotBegun;
@@ -110,7 +109,7 @@ impl PullState {
             }
             // The image is here for another platform, and the classic store gives a digest to one
             // platform only. So the pull goes by the tag, unless `image_min_age` fixes the digest.
-            job.naming = Naming::Private(job.aged.clone());
+            job.naming = Naming::Private(job.aged_digest.clone());
         }
         let reference = job.reference.as_str();
         let (began, size) = match self {
@@ -122,7 +121,11 @@ impl PullState {
         let spare = spare_bytes(cx);
         let Some(permit) = PullPermit::take(reference, size.bytes().unwrap_or(0), spare) else {
             if matches!(self, PullState::NotBegun) {
-                *self = PullState::Queued { began, local: local_id(clients, reference)?, size };
+                *self = PullState::Queued {
+                    began,
+                    initial_image_id: local_id(clients, reference)?,
+                    size,
+                };
             }
             let detail = "waiting for other pulls".to_owned();
             clients.show(Doing { detail, ..Doing::new(Phase::Pulling, reference) });
@@ -130,10 +133,10 @@ impl PullState {
         };
         // Another run may have pulled the same image while this one waited. The tag then names
         // another image than at the beginning of the wait.
-        if let PullState::Queued { local, .. } = self
+        if let PullState::Queued { initial_image_id, .. } = self
             && job.platform.is_none()
             && job.naming == Naming::Public
-            && local_id(clients, reference)?.is_some_and(|id| Some(id) != *local)
+            && local_id(clients, reference)?.is_some_and(|id| Some(id) != *initial_image_id)
         {
             clients.note_pull(reference);
             return Ok(());

@@ -28,7 +28,7 @@ pub struct PullJob {
     pub platform: Option<String>,
     /// The image that has waited out `image_min_age`, as `NAME@DIGEST`. It is pulled by this
     /// digest, because the tag may move on to a younger image before the pull begins.
-    pub aged: Option<String>,
+    pub aged_digest: Option<String>,
     /// The name that the image gets.
     pub naming: Naming,
 }
@@ -52,29 +52,28 @@ impl PullJob {
         PullJob {
             reference: reference.to_owned(),
             platform: None,
-            aged: None,
+            aged_digest: None,
             naming: Naming::Public,
         }
     }
 
-    /// Asks for an image for a compose service with this `policy`. `fact` is what this run has
-    /// found out about the reference, on the host and in the registry.
-    pub fn new(reference: &str, policy: &Policy, fact: Option<&ImageFact>) -> PullJob {
+    /// Asks for an image for a compose service with this `policy`.
+    pub fn new(reference: &str, policy: &Policy, observed: Option<&ImageFact>) -> PullJob {
         // `image_min_age` applies to an update of an image that the host has already. The pull is
-        // then fixed to the digest that the registry has reported (`meant`).
+        // then fixed to the digest that the registry has reported.
         let has_aged = |fact: &&ImageFact| {
             !policy.image_min_age.is_zero()
                 && fact.registry == Registry::Newer
                 && fact.local_id.is_some()
         };
-        let aged = fact.filter(has_aged).and_then(|fact| fact.meant.clone());
-        PullJob { platform: policy.platform.clone(), aged, ..PullJob::plain(reference) }
+        let aged_digest = observed.filter(has_aged).and_then(|fact| fact.meant.clone());
+        PullJob { platform: policy.platform.clone(), aged_digest, ..PullJob::plain(reference) }
     }
 
     /// The `NAME@DIGEST` by which the image can be pulled without moving its tag.
     pub fn digest(&self) -> Option<&String> {
         match &self.naming {
-            Naming::Public => self.aged.as_ref(),
+            Naming::Public => self.aged_digest.as_ref(),
             Naming::Private(digest) => digest.as_ref(),
         }
     }

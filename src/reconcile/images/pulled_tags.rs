@@ -146,14 +146,14 @@ fn has_stopped_for(record: &Record, reference: &str, tagged: &str) -> bool {
     })
 }
 
-/// Gives a tag back to the image `effective`, which is the one that is to run. The newer image
-/// waits under its private name again.
+/// Gives a tag back to the image that is to run. The newer image waits under its private name
+/// again.
 pub fn move_back(
     cx: &Context<'_>,
     lock: &ServiceLock,
     record: &mut Record,
     reference: &str,
-    effective: &str,
+    effective_image_id: &str,
 ) -> Result<(), Problem> {
     if let Some(tagged) = local_id(cx.clients, reference)? {
         // After `renew rollback`, a still newer image may be waiting already.
@@ -164,11 +164,11 @@ pub fn move_back(
             Some(_) | None => tagged.0,
         };
         tag(cx.clients, &id, &waiting_name(reference))?;
-        let pulled = PulledTag { id, left_on: effective.to_owned(), is_moved: true };
+        let pulled = PulledTag { id, left_on: effective_image_id.to_owned(), is_moved: true };
         record.images.pulled_tags.insert(reference.to_owned(), pulled);
         cx.state.store(lock, record)?;
     }
-    tag(cx.clients, effective, reference)
+    tag(cx.clients, effective_image_id, reference)
 }
 
 /// Brings the pulled tags up to date after a run. An image loses its private name once it has the

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use super::build::take_builder;
+use super::build::take_build_lock;
 use crate::clients::Clients;
 use crate::config::{Mode, Service};
 use crate::docker::engine::{BUILD_MARKS, EngineError};
@@ -83,14 +83,13 @@ fn mark_prefix(reference: &str) -> String {
     format!("{BUILD_MARKS}:{:.12}-", sha256(&listed(reference).unwrap_or_default()))
 }
 
-/// Reads the lineage from the mark that the image `id` has for a `reference`. `None` without such a
-/// mark.
+/// Reads the lineage from the mark that an image has for a `reference`. `None` without such a mark.
 pub fn marked_lineage(
     clients: &Clients<'_>,
     reference: &str,
-    id: &str,
+    image_id: &str,
 ) -> Result<Option<String>, Problem> {
-    let (prefix, image) = (mark_prefix(reference), clients.engine()?.image(&parse(id)?)?);
+    let (prefix, image) = (mark_prefix(reference), clients.engine()?.image(&parse(image_id)?)?);
     let mut tags = image.iter().flat_map(|image| &image.repo_tags);
     Ok(tags.find_map(|tag| Some(tag.strip_prefix(&prefix)?.to_owned())))
 }
@@ -195,7 +194,7 @@ pub fn tidy(cx: &Context<'_>, sources: &Sources<'_>, record: &mut Record, after:
     // be deployed.
     if !record.images.private.is_empty() {
         // The build of a killed run could still make its image, so it is ended first.
-        let _builder = take_builder(cx);
+        let _build_lock = take_build_lock(cx);
         record.images.private.retain(|name| {
             let released = release(cx.clients, name, &(&of_present_sources - &quarantined));
             !released.inspect_err(|problem| log::debug!("{problem}")).unwrap_or(false)

@@ -105,8 +105,8 @@ impl Fate {
         if networks.contains(&extra.name) {
             return Some(Fate::Declared);
         }
-        // `beside` is the network in which the old container was created. A `network_mode` that
-        // does not ask for it is a change of mode.
+        // A `network_mode` that does not ask for the network in which the old container was created
+        // is a change of mode.
         let has_mode = service["network_mode"].is_string();
         (has_mode && !networks.contains(&extra.beside)).then_some(Fate::OtherMode)
     }

@@ -95,14 +95,16 @@ pub(crate) fn of_service<'c>(
         sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
         sight.waived.extend(waiver_of(record, container).map(|it| (container.key(), it)));
     }
-    // Sum up each compose service. `past` is its entry in the release.
+    // Sum up each compose service.
     for (key, examined) in all {
-        let (past, of_each) =
+        let (released, of_each) =
             (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
         // A missing container is an incident only if the release had one. A one-shot whose
         // container a restore has removed (`is_undone`) is no incident.
-        let had_container = past.is_some_and(|past| {
-            past.replicas > 0 && !past.containers.is_empty() && !record.data.is_undone(&key, past)
+        let had_container = released.is_some_and(|released| {
+            released.replicas > 0
+                && !released.containers.is_empty()
+                && !record.data.is_undone(&key, released)
         });
         let gone = (had_container && examined.is_empty()).then(|| Incident {
             compose_service: key.service.clone(),
@@ -111,9 +113,11 @@ pub(crate) fn of_service<'c>(
         });
         let incidents = examined.into_iter().filter_map(|it| it.incident).chain(gone);
         sight.incidents.extend(incidents.map(|incident| (key.clone(), incident)));
-        let health = match past {
-            Some(past) if past.completed && of_each.is_empty() => Health::Finished,
-            _ => Health::of_all(&of_each, past.map_or(1, |past| past.replicas as usize)),
+        let health = match released {
+            Some(released) if released.completed && of_each.is_empty() => Health::Finished,
+            _ => {
+                Health::of_all(&of_each, released.map_or(1, |released| released.replicas as usize))
+            }
         };
         sight.health.insert(key, health);
     }

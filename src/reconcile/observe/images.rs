@@ -5,8 +5,8 @@
 //! the wanted platform. Docker's two image stores, the classic one and containerd's, treat ids and
 //! digests differently, which accounts for most special cases here. Nothing is pulled.
 //!
-//! The result is one `ImageFact` per reference. Its `meant` is the digest that the tag has in the
-//! registry. An *index* is the registry's list of the images of one tag, one for each platform.
+//! The result is one `ImageFact` per reference. An *index* is the registry's list of the images of
+//! one tag, one for each platform.
 
 pub mod aging;
 pub mod builds;
@@ -111,9 +111,9 @@ impl ImageScan<'_> {
             }
             // An earlier pull did not deliver this digest, as happens behind a lagging cache. The
             // tag counts as unmoved until the back-off ends.
-            if let (Some(here), Some(meant), Registry::Newer) =
+            if let (Some(local_id), Some(registry_digest), Registry::Newer) =
                 (&fact.local_id, &fact.meant, &fact.registry)
-                && record.images.is_withheld(name, meant, here, now)
+                && record.images.is_withheld(name, registry_digest, local_id, now)
             {
                 fact.registry = Registry::Same;
             }
@@ -256,13 +256,15 @@ fn compare_with_registry(
         return;
     }
     let answer = clients.registry_digest(tag, fact.local_id.as_deref(), age_max);
-    let meant = answer.as_ref().ok().map(|digest| format!("{}@{digest}", tag.familiar_name()));
+    let registry_digest =
+        answer.as_ref().ok().map(|digest| format!("{}@{digest}", tag.familiar_name()));
     // The classic store gives no digest to the second platform of an index that has just been
     // pulled, so the registry's digest is used if this host has it.
     if image.is_some() && fact.digests.is_empty() {
-        fact.digests.extend(meant.clone().filter(|meant| is_here(clients, meant).unwrap_or(false)));
+        fact.digests
+            .extend(registry_digest.clone().filter(|it| is_here(clients, it).unwrap_or(false)));
     }
-    let is_same = meant.as_ref().is_some_and(|meant| fact.digests.contains(meant));
+    let is_same = registry_digest.as_ref().is_some_and(|it| fact.digests.contains(it));
     // A local image that differs means a moved tag only if it came from the registry too.
     let origin = match image.filter(|_| !is_same) {
         Some(image) => origin::of(clients, tag, image, &answer, age_max, &record.images),
@@ -275,7 +277,7 @@ fn compare_with_registry(
         }
         (Origin::Registry, Ok(_)) => {
             fact.registry = if is_same { Registry::Same } else { Registry::Newer };
-            fact.meant = meant;
+            fact.meant = registry_digest;
         }
     }
 }
@@ -296,19 +298,19 @@ pub(super) fn find_lacking_platforms(
             let Some(fact) = images.get_mut(&declared.image) else { continue };
             let Some(id) = fact.local_id.clone() else { continue };
             let key = ServiceKey::new(&stack.project, name);
-            let (platform, past) = (declared.policy.platform.as_deref(), record.service(&key));
-            // `past` is the compose service in the release. If it has the same platform, its image
-            // is known to suit.
-            if let Some(past) = past.filter(|past| platform_of(past) == platform) {
-                if past.image_id == id {
+            let (platform, released) = (declared.policy.platform.as_deref(), record.service(&key));
+            // If the release has the same platform, its image is known to suit.
+            if let Some(released) = released.filter(|released| platform_of(released) == platform) {
+                if released.image_id == id {
                     continue;
                 }
                 // The same index under another id: somebody has pulled it for another platform. The
                 // compose service keeps the image of its release until renew has pulled the tag.
-                if !past.image_digests.is_disjoint(&fact.digests)
-                    && is_here(clients, &past.image_id)?
+                if !released.image_digests.is_disjoint(&fact.digests)
+                    && is_here(clients, &released.image_id)?
                 {
-                    let kept = KeptImage { id: past.image_id.clone(), until: KeptUntil::Pulled };
+                    let kept =
+                        KeptImage { id: released.image_id.clone(), until: KeptUntil::Pulled };
                     fact.keep(key, kept);
                     continue;
                 }
@@ -317,7 +319,7 @@ pub(super) fn find_lacking_platforms(
             // version to `suits` gets the image checked even if git names no platform.
             let failed = record.last_quarantine(&key).map(|entry| &entry.target);
             let failed = failed.filter(|it| it.image_id == id && platform_of(it).is_some());
-            if !suits(clients, &id, platform, failed.or(past))? {
+            if !suits(clients, &id, platform, failed.or(released))? {
                 fact.lacks.insert(declared.policy.platform.clone());
             }
         }

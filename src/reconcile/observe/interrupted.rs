@@ -18,19 +18,19 @@ use crate::state::{Record, ServiceRecord};
 /// compose services that are therefore unverified.
 ///
 /// An attempt took effect if its compose service has containers, all of them new, and their labels
-/// name a compose file below `models` (renew's own folder) or the repository's `files`. A manual
-/// `docker compose up` names those files too, so for an attempt of an earlier run the config hash
-/// must match. If the attempt has no hash yet, `made_from` decides. No hash covers configs and
-/// secrets, so `has_files` tells about those.
+/// name a compose file in renew's own folder of models or in the repository. A manual `docker
+/// compose up` names those files too, so for an attempt of an earlier run the config hash must
+/// match. If the attempt has no hash yet, `made_from` decides. No hash covers configs and secrets,
+/// so those are checked separately.
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
-    models: &Path,
-    files: &BTreeSet<String>,
+    models_dir: &Path,
+    repo_compose_files: &BTreeSet<String>,
     mut made_from: impl FnMut(&Container, &ServiceRecord) -> Definition,
-    has_files: impl Fn(&Container, &ServiceRecord) -> bool,
+    has_configs_and_secrets: impl Fn(&Container, &ServiceRecord) -> bool,
 ) -> (Record, BTreeSet<ServiceKey>) {
-    let mut settled = record.clone();
+    let mut updated = record.clone();
     let mut unproven = BTreeSet::new();
     for (project, services) in &record.attempts {
         for (name, attempt) in services {
@@ -39,16 +39,15 @@ pub fn apply_attempts(
                 .iter()
                 .filter(|c| c.belongs_to(&key) && !is_temporary(&c.name))
                 .collect();
-            // For each container the first matching arm decides. `labels` are the config hashes
-            // that stand for the goal.
+            // For each container the first matching arm decides.
             let all_from_attempt = present.iter().all(|container| {
                 let compose_files = container.config_files.as_deref().unwrap_or_default();
-                let labels = &attempt.goal.labels;
+                let goal_hashes = &attempt.goal.labels;
                 match &container.config_hash {
                     // The container is older than the attempt.
                     _ if attempt.before.contains(&container.id.0) => false,
                     // Somebody has started this version by hand, and the container has its hash.
-                    Some(hash) if attempt.by_hand && labels.contains(hash) => true,
+                    Some(hash) if attempt.by_hand && goal_hashes.contains(hash) => true,
                     // `renew retry` has made the attempt from a quarantined version. Its goal has
                     // no definition to compare with.
                     _ if attempt.is_reopened() => {
@@ -59,12 +58,17 @@ pub fn apply_attempts(
                     // The container lacks the decrypted files of the goal.
                     _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
                     // renew made it: from its own folder, or from the repository in this very run.
-                    _ if Path::new(compose_files).starts_with(models) => true,
-                    _ if files.contains(compose_files) && attempt.begun_now => true,
+                    _ if Path::new(compose_files).starts_with(models_dir) => true,
+                    _ if repo_compose_files.contains(compose_files) && attempt.begun_now => true,
                     // From here on, somebody else may have made it, so its content must match.
-                    _ if !has_files(container, &attempt.goal) => false,
-                    Some(hash) if files.contains(compose_files) && labels.contains(hash) => true,
-                    _ if files.contains(compose_files) && labels.is_empty() => {
+                    _ if !has_configs_and_secrets(container, &attempt.goal) => false,
+                    Some(hash)
+                        if repo_compose_files.contains(compose_files)
+                            && goal_hashes.contains(hash) =>
+                    {
+                        true
+                    }
+                    _ if repo_compose_files.contains(compose_files) && goal_hashes.is_empty() => {
                         made_from(container, &attempt.goal) != Definition::Foreign
                     }
                     // `docker compose up` by hand may have created the same version anew. That
@@ -98,12 +102,12 @@ pub fn apply_attempts(
             {
                 as_released.image_digests.clone_from(&past.image_digests);
             }
-            let project_record = settled.projects.entry(project.clone()).or_default();
+            let project_record = updated.projects.entry(project.clone()).or_default();
             project_record.services.insert(name.clone(), as_released);
             unproven.insert(key);
         }
     }
-    (settled, unproven)
+    (updated, unproven)
 }
 
 /// Returns true if a container fits a `goal`, and has an image or a definition that the `release`

@@ -22,12 +22,12 @@ use crate::state::Record;
 use crate::sys::disk::fs::real;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked file,
-/// a socket, a pipe or a character device. `files` are the mounted paths of the repository at
-/// `top`.
+/// a socket, a pipe or a character device. Tracked files are given by their paths below the top of
+/// the working tree.
 pub fn observed(
     mounts: &[engine::ContainerMount],
     top: &Path,
-    files: &BTreeMap<String, String>,
+    tracked_files: &BTreeMap<String, String>,
 ) -> Vec<Mount> {
     let mut found = Vec::new();
     for mount in mounts.iter().filter(|mount| mount.writable) {
@@ -36,7 +36,7 @@ pub fn observed(
             "volume" => MountSource::Volume(mount.name.clone()),
             "bind" => {
                 let path = real(Path::new(&mount.source));
-                if holds_no_data(&path, top, files) {
+                if holds_no_data(&path, top, tracked_files) {
                     continue;
                 }
                 MountSource::Bind(path.to_string_lossy().into_owned())
@@ -62,14 +62,14 @@ pub fn given_another_source(
     })
 }
 
-fn holds_no_data(path: &Path, top: &Path, files: &BTreeMap<String, String>) -> bool {
-    let tracked = path.strip_prefix(top).ok().and_then(Path::to_str);
-    let tracked = tracked.is_some_and(|path| files.contains_key(path));
+fn holds_no_data(path: &Path, top: &Path, tracked_files: &BTreeMap<String, String>) -> bool {
+    let relative = path.strip_prefix(top).ok().and_then(Path::to_str);
+    let is_tracked = relative.is_some_and(|path| tracked_files.contains_key(path));
     match fs::metadata(path).map(|meta| meta.file_type()) {
         Ok(kind) if kind.is_dir() => false,
-        Ok(kind) if kind.is_file() => tracked,
+        Ok(kind) if kind.is_file() => is_tracked,
         Ok(kind) => kind.is_socket() || kind.is_char_device() || kind.is_fifo(),
-        Err(_) => tracked,
+        Err(_) => is_tracked,
     }
 }
 

@@ -80,10 +80,10 @@ pub fn lost_by(
     definition: Definition,
     joins: &[Join],
 ) -> Result<Vec<String>, Problem> {
-    let known = record.service(&container.key());
-    // `Known` means that the container has the recorded definition.
-    if let (Definition::Known, Some(known)) = (definition, known) {
-        return lost(cx.clients, &known.definition, &known.apart, container);
+    let recorded = record.service(&container.key());
+    // The container has the recorded definition.
+    if let (Definition::Known, Some(recorded)) = (definition, recorded) {
+        return lost(cx.clients, &recorded.definition, &recorded.apart, container);
     }
     // Otherwise compare it with git, unless it was made from some other (`Foreign`) definition.
     let found = declared(&stacks.list, &container.key());
@@ -94,7 +94,7 @@ pub fn lost_by(
     // An unrecorded container may come from a definition that never had these networks.
     let is_declared = lost.is_empty()
         || definition == Definition::Declared
-        || made_from(cx, stacks, known, container, joins) == Definition::Declared;
+        || made_from(cx, stacks, recorded, container, joins) == Definition::Declared;
     Ok(if is_declared { lost } else { Vec::new() })
 }
 

@@ -93,11 +93,11 @@ pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     }
 }
 
-/// Returns true if a container that has not exited belongs to a compose service that declares this
-/// `network`, which is a key such as `network default`.
-fn is_in_use(network: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
+/// Returns true if a container that has not exited belongs to a compose service that declares the
+/// network with this key, such as `network default`.
+fn is_in_use(topology_key: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
     containers.iter().filter(|c| c.project == stack.project && c.state != State::Exited).any(|c| {
         let service = stack.services.get(&c.compose_service);
-        service.is_some_and(|service| service.networks.contains(network))
+        service.is_some_and(|service| service.networks.contains(topology_key))
     })
 }

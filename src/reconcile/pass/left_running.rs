@@ -126,7 +126,9 @@ pub(super) fn store(
 /// # Errors
 /// Fails if the engine does not answer, or as [`store`].
 pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
-    for (name, LeftRunning { projects, opened, .. }) in left_running::load(&cx.state) {
+    for (name, LeftRunning { projects, opened: decrypted_files, .. }) in
+        left_running::load(&cx.state)
+    {
         let is_adopted = |key: &ServiceKey| {
             cx.shared_projects.is_claimed(key)
                 || !cx.worktree.ownership().recorded_owners(key).is_empty()
@@ -136,8 +138,7 @@ pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
             has_containers |= (cx.clients.engine()?.containers(project)?.iter())
                 .any(|it| services.contains(&it.compose_service) && !is_adopted(&it.key()));
         }
-        // `opened` lists the files that renew has decrypted for these containers.
-        opened_files::delete(cx.clients, &cx.state, None, opened);
+        opened_files::delete(cx.clients, &cx.state, None, decrypted_files);
         if !has_containers {
             store(cx, &name, None)?;
         }

@@ -86,10 +86,9 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
     }
     let (config, state) = (cx.config, &cx.state);
     let FormerServices { renamed, removed } = former(config, state);
-    // `names` becomes the stored list of services. A rename is still open if a run had the lock of
-    // the old name. The old name then stays in the list, so that a later pass finds the rename
-    // again.
-    let mut names: BTreeSet<String> = config
+    // A rename is still open if a run had the lock of the old name. The old name then stays in the
+    // list, so that a later pass finds the rename again.
+    let mut names_to_store: BTreeSet<String> = config
         .here()
         .map(|it| it.name.to_string())
         .map(|name| renamed.get(&name).cloned().unwrap_or(name))
@@ -101,13 +100,13 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
         if let Err(problem) = state.lock(&name).and_then(|_lock| slot.release()) {
             // The status names the slot until a later pass has given it back.
             log::debug!("the removed service {name} may still hold a lease slot: {problem}");
-            names.insert(name);
+            names_to_store.insert(name);
         } else if config.service(&name).is_some() {
             // The service is meant for another host, or the host name changed temporarily.
-            names.insert(name);
+            names_to_store.insert(name);
         } else if let Err(problem) = forget_service(cx, &name) {
             log::debug!("the state of the removed service {name} is kept for now: {problem}");
-            names.insert(name);
+            names_to_store.insert(name);
         }
     }
     // Retire the leaving services whose runs have succeeded.
@@ -116,12 +115,12 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
     let done = reports.iter().filter(is_done).filter_map(|report| config.service(&report.name));
     for service in done.filter(|service| service.is_leaving()) {
         match retire(cx, service) {
-            Ok(()) => drop(names.remove(service.name.as_str())),
+            Ok(()) => drop(names_to_store.remove(service.name.as_str())),
             Err(problem) => log::debug!("{} is kept for now: {problem}", service.name),
         }
     }
     let before = known_services::stamp(state);
-    if let Err(problem) = known_services::save(state, &config.path, names) {
+    if let Err(problem) = known_services::save(state, &config.path, names_to_store) {
         log::debug!("{problem}");
     }
     // A service that was added to the configuration may use a folder that counted as new and

@@ -68,7 +68,7 @@ pub struct Pass {
     /// The file stamp of the stored list of services, taken when the pass began to read the
     /// repository and its configuration was still current. `is_overtaken` compares it with the
     /// present one. `None` for a pass that only uses shared polls.
-    known: Option<Stamp>,
+    services_stamp: Option<Stamp>,
     /// The progress of the wait in `await_other_run`.
     other_run: LockWait,
     /// The progress of the wait for the helper that replaces renew's container.
@@ -111,9 +111,10 @@ fn publish_poll(
     if has_skipped_fetch || clients.awaits_download.get() {
         return;
     }
-    // Several passes may share one failed fetch. Only the first counts it as a miss.
-    let missed = fetched.outcome.as_ref().err().filter(|_| fetch::is_new_poll(clients, fetched));
-    publish::poll(clients, config, report, missed);
+    // Several passes may share one failed fetch. Only the first reports it.
+    let new_fetch_error =
+        fetched.outcome.as_ref().err().filter(|_| fetch::is_new_poll(clients, fetched));
+    publish::poll(clients, config, report, new_fetch_error);
 }
 
 impl Pass {
@@ -193,7 +194,7 @@ impl Pass {
     /// itself measures the disks, so that a round does not do so once for each service.
     fn watch(&self, clients: &Clients<'_>, config: &Config, report: &Report) {
         watch::checks_after(clients, config, report);
-        if self.known.is_some() {
+        if self.services_stamp.is_some() {
             watch::disks(clients, config, report);
         }
     }
@@ -250,7 +251,7 @@ impl Pass {
     /// Opens or clones the repository, waits for the answer of the remote, and goes on to `fetch`.
     fn open(&mut self, clients: &Clients<'_>, request: &PassRequest<'_>) -> Resumable<Synced> {
         let state = StateDir::at(&request.config.state_dir);
-        self.known.get_or_insert_with(|| known_services::stamp(&state));
+        self.services_stamp.get_or_insert_with(|| known_services::stamp(&state));
         // A request to the remote may be under way already, so its answer is awaited first.
         fetch::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
@@ -269,14 +270,13 @@ impl Pass {
         mut wait: LockWait,
     ) -> Resumable<Synced> {
         let (config, state) = (request.config, StateDir::at(&request.config.state_dir));
-        // `child_record` is the file that notes a running git process. `kept_git` is a handle that
-        // borrows nothing and starts no program, so that it can be stored between turns.
-        let (child_record, kept_git) =
+        // A git handle can be stored between turns if it borrows nothing and starts no program.
+        let (git_process_file, git_between_turns) =
             (state.running_git(), git.with_exec(NoPrograms::unobserved()));
-        let repository = repository(clients, request, &git, &child_record);
+        let repository = repository(clients, request, &git, &git_process_file);
         let lock = match repository.lock_or_wait(&mut wait) {
             Err(waiting @ Halt::Wait(_)) => {
-                self.waiting = Some(Waiting::ForRepository(Box::new(kept_git), wait));
+                self.waiting = Some(Waiting::ForRepository(Box::new(git_between_turns), wait));
                 return Err(waiting);
             }
             taken => taken?,
@@ -318,9 +318,8 @@ impl Pass {
         reuse::unchanged(&cx.resolver, Some(&lock));
         // The configuration is also out of date if another pass has replaced `renew.json`.
         let config_moved = request.moved.fetch_or(config_moved, Ordering::SeqCst) || config_moved;
-        // `newer_catalogue` is set if the target has other stack folders than the configuration was
-        // loaded with. After that, or after a new `renew.json`, the list of services may be out of
-        // date.
+        // The list of services may be out of date if the target has a new `renew.json`, or other
+        // stack folders than the configuration was loaded with.
         let newer_catalogue = cx.folders().store(&lock)?;
         let folders_are_current = newer_catalogue.is_none();
         cx.resolver.memory.newer_folders = newer_catalogue.unwrap_or_default().folders;
@@ -348,7 +347,7 @@ impl Pass {
             Restart::Done => barred.extend(removed_services::postpone_removals(config)),
         }
         let running = Running {
-            git: kept_git,
+            git: git_between_turns,
             compose: compose.with_exec(NoPrograms::unobserved()),
             choice: cx.worktree.choice.clone(),
             runs: Runs::new(&cx, &request.services, barred),
@@ -401,7 +400,7 @@ impl Pass {
     /// stored list of services meanwhile. That pass may have a newer configuration, and this pass
     /// would mistake a service that was added there for a removed one.
     fn is_overtaken(&self, config: &Config, state: &StateDir) -> bool {
-        self.known != Some(known_services::stamp(state)) || config.is_outdated()
+        self.services_stamp != Some(known_services::stamp(state)) || config.is_outdated()
     }
 
     /// Gives the runs their turns, and ends the pass after the last of them.

@@ -72,30 +72,30 @@ impl<'a> Surroundings<'a> {
     }
 
     /// The time at which the last excuse of an unhealthy `container` has ended, or `None` while an
-    /// excuse still holds. `service` and `record` are those that the container belongs to.
+    /// excuse still holds.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn excused_until(
         &self,
         container: &Container,
-        service: &str,
-        record: &Record,
+        own_service: &str,
+        own_record: &Record,
     ) -> Result<Option<DateTime<Utc>>, Problem> {
         let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
         // Find all that the container needs, directly or not. Its own compose service is included.
         let own = self.all.iter().position(|(_, seen)| seen.id == container.id);
         let needed = closure(own, |from| {
-            Vec::from_iter((0..self.all.len()).filter(|to| self.needs(*from, *to, record)))
+            Vec::from_iter((0..self.all.len()).filter(|to| self.needs(*from, *to, own_record)))
         });
         let needed = BTreeSet::from_iter(needed.into_iter().map(|index| &self.all[index].0));
         // Three excuses hold outright: a run is changing its service or something that it needs,
         // the failure of something needed was announced, or the engine has only just started.
         let is_being_deployed = self.changes.iter().any(|(name, change)| {
-            change.changing.iter().any(|key| name == service || needed.contains(key))
+            change.changing.iter().any(|key| name == own_service || needed.contains(key))
         });
         let is_announced = self.failed.iter().any(|(name, parts)| {
-            name == service && needed.iter().any(|key| parts.contains(&key.service))
+            name == own_service && needed.iter().any(|key| parts.contains(&key.service))
         });
         if is_being_deployed || is_announced || !is_up_since(engine, now - SETTLING, now)? {
             return Ok(None);
@@ -107,7 +107,7 @@ impl<'a> Surroundings<'a> {
         for (key, seen) in &self.all {
             // Only the lasting compose services of the stack count, and whatever else the container
             // needs. One-shots come and go, and an orphan is no part of the stack.
-            let past = record.service(key).filter(|_| key.project == container.project);
+            let past = own_record.service(key).filter(|_| key.project == container.project);
             if seen.id == container.id || !past.map_or(needed.contains(key), |it| !it.completed) {
                 continue;
             }
@@ -126,9 +126,9 @@ impl<'a> Surroundings<'a> {
     }
 
     /// Returns true if one container depends on another, uses its network namespace, or calls it by
-    /// name. `from` and `to` are indexes into `all`.
-    fn needs(&self, from: usize, to: usize, record: &Record) -> bool {
-        let ((key, one), (other_key, other)) = (&self.all[from], &self.all[to]);
+    /// name.
+    fn needs(&self, from_index: usize, to_index: usize, record: &Record) -> bool {
+        let ((key, one), (other_key, other)) = (&self.all[from_index], &self.all[to_index]);
         let is_neighbour = key.project == other_key.project;
         let depends_on = record.pending.depends_on.get(&key.project).filter(|_| is_neighbour);
         let depends_on = depends_on.and_then(|all| all.get(&key.service));

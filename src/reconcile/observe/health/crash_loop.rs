@@ -35,19 +35,19 @@ pub fn looping<'c>(
 ) -> Result<Vec<&'c Container>, Problem> {
     let (mut found, now) = (Vec::new(), clients.clock.now());
     for container in containers.iter().filter(|c| has_just_started(c)) {
-        let Some(seen) = clients.engine()?.inspect(&container.id)? else { continue };
-        let known = baseline.exits.get(&seen.id.0);
-        let mut log = exits(clients, &seen, known.cloned())?;
+        let Some(inspected) = clients.engine()?.inspect(&container.id)? else { continue };
+        let known = baseline.exits.get(&inspected.id.0);
+        let mut log = exits(clients, &inspected, known.cloned())?;
         // Exits that nobody saw count as planned if the old version exited that often by design.
         log.assume(baseline.habit(&container.key()));
-        if is_loop(&log, &seen, soak, now) {
+        if is_loop(&log, &inspected, soak, now) {
             found.push(container);
         }
         // `rests` means that the last exit was planned. A worker that keeps exiting by design is
         // not worth a write of the record in each run.
         let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
-        if seen.restart_count > 0 && !is_as_before {
-            baseline.exits.insert(seen.id.0, log);
+        if inspected.restart_count > 0 && !is_as_before {
+            baseline.exits.insert(inspected.id.0, log);
         }
     }
     // After a start of the engine, containers may restart until their dependencies are up.
@@ -68,16 +68,17 @@ pub fn has_just_started(container: &Container) -> bool {
 }
 
 /// Returns true if the container with this `log` is in a crash loop.
-pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Utc>) -> bool {
-    let phase = match seen.started_at.zip(seen.finished_at).filter(|_| seen.has_process()) {
-        Some((started, ended)) => Phase::Up { uptime: now - started, delay: started - ended },
-        None => Phase::Down,
-    };
+pub fn is_loop(log: &ExitLog, inspected: &Inspected, soak: Duration, now: DateTime<Utc>) -> bool {
+    let phase =
+        match inspected.started_at.zip(inspected.finished_at).filter(|_| inspected.has_process()) {
+            Some((started, ended)) => Phase::Up { uptime: now - started, delay: started - ended },
+            None => Phase::Down,
+        };
     log.is_loop(phase, soak, now)
 }
 
-/// Brings the `known` exit log of a container up to date with its inspection (`seen`), or begins a
-/// log. Asks the engine only if the container has restarted since the log was made.
+/// Brings the exit log of a container up to date with its inspection, or begins a log. Asks the
+/// engine only if the container has restarted since the log was made.
 ///
 /// Here a *run* lasts from one start of the container to its next exit. Besides the exits, a log
 /// says where it ends: `restarts` is the engine's restart count at that point, `began` is the start
@@ -87,63 +88,65 @@ pub fn is_loop(log: &ExitLog, seen: &Inspected, soak: Duration, now: DateTime<Ut
 /// Fails if the engine does not answer.
 pub fn exits(
     clients: &Clients<'_>,
-    seen: &Inspected,
-    known: Option<ExitLog>,
+    inspected: &Inspected,
+    known_log: Option<ExitLog>,
 ) -> Result<ExitLog, Problem> {
-    let is_known = known.is_some();
-    let mut log = known.unwrap_or_else(|| ExitLog::since(seen.created.unwrap_or_default(), 0));
-    if seen.restart_count < log.restarts {
+    let is_known = known_log.is_some();
+    let mut log =
+        known_log.unwrap_or_else(|| ExitLog::since(inspected.created.unwrap_or_default(), 0));
+    if inspected.restart_count < log.restarts {
         // A start by hand has reset the engine's count, so the log counts from zero too. So does
         // `before_soak`: the restarts up to the end of the soak (the watch right after a
         // deployment), which later checks subtract so as not to blame a container for its start.
         (log.restarts, log.before_soak) = (0, 0);
     }
-    let new_restarts = seen.restart_count - log.restarts;
+    let new_restarts = inspected.restart_count - log.restarts;
     // A restart by hand does not raise the count. It shows as an exit after the end of the log.
-    let has_news =
-        new_restarts > 0 || is_known && seen.finished_at > Some(log.until) && seen.has_process();
-    let times = seen.started_at.zip(seen.finished_at).filter(|_| has_news);
-    let Some((started, ended)) = times else { return Ok(log) };
+    let has_news = new_restarts > 0
+        || is_known && inspected.finished_at > Some(log.until) && inspected.has_process();
+    let times = inspected.started_at.zip(inspected.finished_at).filter(|_| has_news);
+    let Some((last_start, last_exit)) = times else { return Ok(log) };
 
-    // `started` and `ended` are the container's latest start and latest exit. Read the runs before
-    // that start from the engine's events, and keep those that come after the end of the log. Only
-    // those that ended by themselves are exits; the others were stopped on purpose.
-    let mut runs = past_runs(clients.engine()?, &seen.id, started.min(clients.clock.now()))?;
+    // Read the runs before the last start from the engine's events, and keep those that come after
+    // the end of the log. Only those that ended by themselves are exits; the others were stopped on
+    // purpose.
+    let mut runs =
+        past_runs(clients.engine()?, &inspected.id, last_start.min(clients.clock.now()))?;
     runs.retain(|run| run.ended > log.until && run.started.is_none_or(|at| at >= log.began));
     let (stopped, self_ended): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.was_stopped);
-    let mut detailed = Vec::from_iter(self_ended.iter().map(|run| SeenExit {
+    let mut described_exits = Vec::from_iter(self_ended.iter().map(|run| SeenExit {
         began: run.started,
         at: run.ended,
         ending: run.exit_code.map_or(Ending::Unseen, ending_by),
     }));
     // While a container waits for its restart, the inspection still has its exit code.
-    if seen.state == State::Restarting {
-        let ending = ending_by(seen.exit_code);
-        detailed.push(SeenExit { began: Some(started), at: ended, ending });
+    if inspected.state == State::Restarting {
+        let ending = ending_by(inspected.exit_code);
+        described_exits.push(SeenExit { began: Some(last_start), at: last_exit, ending });
     }
-    // `detailed` now has the exits that the engine can still describe, oldest first. But it is the
-    // restart count that says how many exits are new, and the two numbers may differ.
+    // The described exits are in order, oldest first. But it is the restart count that says how
+    // many exits are new, and the two numbers may differ.
     //
-    // With 3 detailed exits and 2 new restarts, the oldest exit is surplus and is skipped. After a
+    // With 3 described exits and 2 new restarts, the oldest exit is surplus and is skipped. After a
     // stop by hand none is skipped, since the count was reset and lacks the exits before the stop.
     let surplus =
-        detailed.len().saturating_sub(usize::try_from(new_restarts).unwrap_or(usize::MAX));
-    let new_exits = &detailed[if stopped.is_empty() { surplus } else { 0 }..];
-    // With 2 detailed exits and 5 new restarts, the engine has forgotten 3 exits. A stopped run is
+        described_exits.len().saturating_sub(usize::try_from(new_restarts).unwrap_or(usize::MAX));
+    let new_exits = &described_exits[if stopped.is_empty() { surplus } else { 0 }..];
+    // With 2 described exits and 5 new restarts, the engine has forgotten 3 exits. A stopped run is
     // taken to explain one restart too. `extend` enters the forgotten exits first, at estimated
     // times that it spreads evenly from the end of the log.
     let forgotten = new_restarts.saturating_sub((new_exits.len() + stopped.len()) as u64);
-    log.extend(forgotten, new_exits, ended);
+    log.extend(forgotten, new_exits, last_exit);
     // A new log reaches back to the creation of the container, so its forgotten exits may be a
     // minute or a month old. Drop them again, so that guessed times cannot suggest a crash loop.
     if !is_known {
         log.keep_last(new_exits.len());
     }
-    // The log now ends where the next run to be logged begins: at `started` if the container is up,
-    // and no earlier than `ended` if it waits for its restart. That run may end at any moment, so
-    // `until` gets the same time, and the next call picks up every exit after it.
-    let began = started.max(ended);
-    Ok(ExitLog { restarts: seen.restart_count, began, until: began, ..log })
+    // The log now ends where the next run to be logged begins: at the last start if the container
+    // is up, and no earlier than the last exit if it waits for its restart. That run may end at any
+    // moment, so `until` gets the same time, and the next call picks up every exit after it.
+    let began = last_start.max(last_exit);
+    Ok(ExitLog { restarts: inspected.restart_count, began, until: began, ..log })
 }
 
 /// A program that TERM has ended, as by `timeout`, has not failed.

@@ -32,8 +32,7 @@ const IMAGES_MAX: usize = 8;
 /// Returns the record's knowledge of health checks, updated by what the `containers` show.
 ///
 /// A version must never pass by having its own check waived. So if a failed change was left in
-/// place, its container earns a waiver only once a further change replaces it. `is_replaced` says
-/// for which compose services that is the case.
+/// place, its container earns a waiver only once a further change replaces it.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -41,7 +40,7 @@ pub fn review(
     clients: &Clients<'_>,
     record: &Record,
     containers: &[Container],
-    is_replaced: impl Fn(&ServiceKey) -> bool,
+    is_being_replaced: impl Fn(&ServiceKey) -> bool,
 ) -> Result<Checks, Problem> {
     let (mut checks, now) = (record.pending.baseline.checks.clone(), clients.clock.now());
     for container in containers.iter().filter(|it| it.state == State::Running) {
@@ -65,7 +64,7 @@ pub fn review(
                 continue;
             }
             if !checks.passed.contains(&key) {
-                let role = role_of(record, &key, &is_replaced);
+                let role = role_of(record, &key, &is_being_replaced);
                 note_failure(&mut checks, &key, &seen, role, now);
             }
             let waived = hide_waived_check(&checks, &key, &mut seen);
@@ -88,7 +87,11 @@ enum Role {
     New,
 }
 
-fn role_of(record: &Record, key: &ServiceKey, is_replaced: &impl Fn(&ServiceKey) -> bool) -> Role {
+fn role_of(
+    record: &Record,
+    key: &ServiceKey,
+    is_being_replaced: &impl Fn(&ServiceKey) -> bool,
+) -> Role {
     // An attempt is the record's note of a change that is not verified yet. `first_seen` is set
     // only in the run that takes a compose service over.
     match (record.attempt(key), record.service(key)) {
@@ -96,7 +99,7 @@ fn role_of(record: &Record, key: &ServiceKey, is_replaced: &impl Fn(&ServiceKey)
         (None, _) => Role::TakenOver,
         // The attempt only brings back the version of the release.
         (Some(attempt), Some(release)) if attempt.has_goal(release) => Role::Old,
-        (Some(_), _) if is_replaced(key) => Role::Old,
+        (Some(_), _) if is_being_replaced(key) => Role::Old,
         (Some(_), _) => Role::New,
     }
 }
@@ -111,11 +114,11 @@ fn note_failure(
 ) {
     // At the takeover, a check that has run at all may be waived at once. Otherwise it must have
     // failed for `HOPELESS_AFTER`.
-    let owed_until = match role {
+    let waivable_from = match role {
         Role::TakenOver => (!seen.probes.is_empty()).then_some(now),
         Role::Old | Role::New => failing_since(seen).map(|since| since + HOPELESS_AFTER),
     };
-    let Some(debt) = debt_of(checks, key, seen, owed_until) else { return };
+    let Some(debt) = debt_of(checks, key, seen, waivable_from) else { return };
     let (may_waive, image) = (seen.is_unhealthy() && role != Role::New, seen.image_id.0.clone());
     match debt {
         Debt::Owed { container, until }
@@ -154,12 +157,12 @@ fn note_pass(checks: &mut Checks, key: ServiceKey, seen: &Inspected) {
 }
 
 /// Finds the entry that says if the check of a container is owed or waived. A missing entry is
-/// added as owed, provided that `owed_until` gives the time from which it may be waived.
+/// added as owed, provided that there is a time from which it may be waived.
 fn debt_of<'c>(
     checks: &'c mut Checks,
     key: &ServiceKey,
     seen: &Inspected,
-    owed_until: Option<DateTime<Utc>>,
+    waivable_from: Option<DateTime<Utc>>,
 ) -> Option<&'c mut Debt> {
     let is_own = |check: &FailingCheck| check.key == *key && is_of(check, seen);
     if !checks.failing.iter().any(is_own) {
@@ -168,7 +171,7 @@ fn debt_of<'c>(
             key: key.clone(),
             command: command_of(check),
             sha256: hash_of(check),
-            debt: Debt::Owed { container: seen.id.0.clone(), until: owed_until? },
+            debt: Debt::Owed { container: seen.id.0.clone(), until: waivable_from? },
         });
     }
     checks.failing.iter_mut().find(|check| is_own(check)).map(|check| &mut check.debt)

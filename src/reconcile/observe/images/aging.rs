@@ -4,8 +4,7 @@
 //! With a minimum age of three days, `db` follows a moved `postgres:17` only once the tag has kept
 //! the same digest for that long, so a release that is withdrawn in time never runs here. Each
 //! observation notes in the record (the service's state file) since when renew has seen that
-//! digest. This file asks no registry itself: `fact.meant` is the digest that the registry has
-//! named.
+//! digest. This file asks no registry itself, and takes the digest from the `ImageFact`.
 //!
 //! `KeptUntil` says for how long a compose service keeps its image:
 //!

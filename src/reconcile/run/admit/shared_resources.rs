@@ -30,10 +30,10 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     // registers nothing if no other run has registered resources.
     let is_settled = plan.observation.unproven.is_empty()
         && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);
-    if is_settled && !queue.has_occupied() {
+    if is_settled && !queue.has_registrations() {
         return false;
     }
-    queue.occupy(scope.name(), resources(scope, plan));
+    queue.register_resources(scope.name(), resources(scope, plan));
     // A run that takes over a port never waits: the container that had the port has stopped
     // already, so nobody serves the port until this run is done. `is_changing` shows that a change
     // has begun.

@@ -27,10 +27,10 @@ pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {
             jobs.extend(helpers.map(|image| PullJob::new(&image, &service.policy, None)));
         }
     }
-    // A job is `aged` if it pulls the digest that has waited out `image_min_age`. If only one user
-    // of a tag has that setting, the plain pull of the tag is dropped, so all get the aged image.
-    for aged in jobs.clone().into_iter().filter(|job| job.aged.is_some()) {
-        jobs.remove(&PullJob { aged: None, ..aged });
+    // If only one user of a tag has `image_min_age`, the plain pull of the tag is dropped, so all
+    // get the aged image.
+    for aged in jobs.clone().into_iter().filter(|job| job.aged_digest.is_some()) {
+        jobs.remove(&PullJob { aged_digest: None, ..aged });
     }
     jobs
 }

@@ -13,7 +13,7 @@ use crate::decide::plan::{Fetch, ImageFact, Registry};
 use crate::docker::reference::listed;
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::build::{Build, OwnBases, built_id, take_builder};
+use crate::reconcile::images::build::{Build, OwnBases, built_id, take_build_lock};
 use crate::reconcile::images::prune::ImagesBeforePull;
 use crate::reconcile::images::pull::Pulls;
 use crate::reconcile::images::pull_job::{PullJob, PullJobs};
@@ -91,7 +91,7 @@ impl Phase {
                 }
                 Phase::Queued(bases, since) => {
                     // The builder is a lock, which lets only one build run at a time.
-                    let Some(builder) = take_builder(cx)? else {
+                    let Some(builder) = take_build_lock(cx)? else {
                         return Err(Halt::keep_waiting(
                             cx.clients.clock,
                             *since,

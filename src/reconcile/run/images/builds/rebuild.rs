@@ -16,7 +16,7 @@ use crate::docker::reference::listed;
 use crate::git::Commit;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
-use crate::reconcile::images::build::{Build, OwnBases, built_id, take_builder};
+use crate::reconcile::images::build::{Build, OwnBases, built_id, take_build_lock};
 use crate::reconcile::images::tags::private_name;
 use crate::reconcile::observe::images::builds::names_here;
 use crate::reconcile::observe::images::local_image::is_here;
@@ -141,7 +141,7 @@ impl Rebuild {
                 continue;
             }
             // The builder is a lock, which lets only one build run at a time.
-            let Some(builder) = take_builder(cx)? else {
+            let Some(builder) = take_build_lock(cx)? else {
                 return Err(Halt::keep_waiting(cx.clients.clock, self.since, WaitReason::Build));
             };
             let (name, bases) =
