@@ -27,8 +27,10 @@ pub struct Lasting {
     pub message: String,
     /// Advice for the operator; may be empty.
     pub resolution: String,
-    /// The target that this run rolled back or asks about. Another target with the same words is news.
+    /// The target that this run rolled back. Another target with the same words is news.
     pub undone: Option<String>,
+    /// The ID that a person has to accept or approve. Another ID with the same words is news.
+    pub(crate) request_id: Option<String>,
     /// The compose services that have it, if it is theirs.
     pub(crate) compose_services: BTreeSet<String>,
     /// The failures of all compose services; `None` unless a run has looked at them.
@@ -62,6 +64,7 @@ impl Lasting {
             message,
             resolution,
             undone: None,
+            request_id: None,
             compose_services: BTreeSet::new(),
             findings: None,
         }
@@ -188,7 +191,12 @@ impl Lasting {
     }
 
     fn has_other_target(&self, known: &ReportedProblem) -> bool {
-        self.undone.is_some() && self.undone != known.undone
+        self.target().is_some_and(|target| Some(target) != known.undone.as_ref())
+    }
+
+    /// The target that was rolled back or is asked about. The stored key `undone` holds either.
+    fn target(&self) -> Option<&String> {
+        self.undone.as_ref().or(self.request_id.as_ref())
     }
 
     /// Returns true if it only says that a target which failed earlier is not tried now.
@@ -202,7 +210,7 @@ impl Lasting {
             reason: self.reason.clone(),
             gist: gist(&self.message),
             message: self.message.clone(),
-            undone: self.undone.clone(),
+            undone: self.target().cloned(),
             since: now,
             reported_at: now,
         }

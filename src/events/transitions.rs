@@ -145,7 +145,7 @@ impl<'a> News<'a> {
             if !is_known {
                 self.set(
                     Concern::Pending(run.service.to_owned()),
-                    Some(&Lasting { undone: Some(request.id.clone()), ..asked }),
+                    Some(&Lasting { request_id: Some(request.id.clone()), ..asked }),
                 );
             }
         } else if run.problem.is_none() && !undecided {

@@ -203,14 +203,15 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
     (!before.warnings.contains(&warning)).then_some(warning)
 }
 
-/// Returns the open problem of the service, which is announced when it begins and when it ends.
-/// After a rollback its `undone` text also gets the ids of the failed images. A tag can move to
-/// another bad image without a new commit, and that has to count as a new problem.
+/// Returns the open problem of the service, which is announced when it begins and when it ends. The
+/// ids of the failed images are appended to the commit or request that identifies it. A tag can
+/// move to another bad image without a new commit, and that has to count as a new problem.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
     let mut problem = report.lasting()?;
     problem.compose_services = headline::troubled(report);
-    if let (Some(undone), Some(change)) = (&mut problem.undone, change) {
-        undone.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
+    let target = problem.undone.as_mut().or(problem.request_id.as_mut());
+    if let (Some(target), Some(change)) = (target, change) {
+        target.extend(change.actions.iter().filter_map(|action| action.image.tried.as_deref()));
     }
     Some(problem)
 }

@@ -20,7 +20,7 @@ impl ServiceReport {
     fn most_urgent_problem(&self) -> Option<Lasting> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_other_hosts()) {
-            // `undone` tells the rollbacks of two commits apart, so that both are announced.
+            // The commit tells two rollbacks apart, so that both are announced.
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
             return Some(Lasting { undone, ..Lasting::of(problem, result) });
         }
@@ -62,8 +62,8 @@ impl ServiceReport {
         let refusal = Lasting::new(EventName::Refused, "refused", &message, &advice);
         // A refusal with the same message is announced again if the line that a person has to
         // commit to accept it has changed.
-        let undone = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
-        Some(Lasting { undone, ..refusal })
+        let request_id = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
+        Some(Lasting { request_id, ..refusal })
     }
 
     /// The message and the advice for the commonest refusal, in which every refused change gives a
