@@ -12,7 +12,7 @@ use super::sync::{self, SyncArgs};
 use crate::config::{Config, ConfigFile};
 use crate::daemon;
 use crate::problem::Problem;
-use crate::reconcile::{Duty, HELPER_FLAG};
+use crate::reconcile::{HELPER_FLAG, HelperTask};
 use crate::state::runs::last_run::Runner;
 use crate::state::self_update::helper::Haste;
 use crate::sys::container;
@@ -38,7 +38,7 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> Option<u8> {
     };
     let (clock, service) = (SystemClock::default(), service.to_string_lossy());
     let clients = clients::clients(&clock, &config, Stop::default());
-    let Some(duty) = Duty::of(&clients, &config, &service) else {
+    let Some(duty) = HelperTask::of(&clients, &config, &service) else {
         log::error!("the engine does not answer, or does not know this container as a helper");
         return Some(EXIT_SETUP);
     };
@@ -61,7 +61,7 @@ struct Helper<'a> {
     /// The configuration at its start. Each run reads the file again.
     config: &'a Config,
     service: &'a str,
-    duty: Duty<'a>,
+    duty: HelperTask<'a>,
     signals: Signals,
 }
 
@@ -77,7 +77,7 @@ impl Helper<'_> {
                 log::warn!("{problem}");
             }
             self.run();
-            let after_run = self.duty.glance()?;
+            let after_run = self.duty.run_triggers()?;
             for _ in 0..GLANCES_MAX {
                 if self.signals.stop.is_asked() || container::has_stale_socket() {
                     return Err(Problem::interrupted());
@@ -86,7 +86,7 @@ impl Helper<'_> {
                     return Ok(());
                 }
                 let has_slept = self.signals.sleep(GLANCE_EVERY);
-                if has_slept && self.duty.glance()? != after_run {
+                if has_slept && self.duty.run_triggers()? != after_run {
                     break;
                 }
             }

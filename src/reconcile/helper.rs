@@ -10,9 +10,9 @@
 //! is never a second helper, because it has a fixed name.
 //!
 //! This file has the side of the daemon: it starts the helper, leaves the service to it, and clears
-//! away one that has failed. `duty` has the side of the helper.
+//! away one that has failed. `task` has the side of the helper.
 
-pub mod duty;
+pub mod task;
 
 use std::time::Duration;
 
@@ -39,13 +39,13 @@ const RESTARTS_MAX: u64 = 8;
 /// The lines of a helper's output that are kept.
 const LOG_LINES: usize = 2000;
 
-/// Starts the helper for some `work`, which is a hash. Returns the problem with which the run that
-/// asks has to end: a skip, or the failure of the helper.
+/// Starts the helper. Returns the problem with which the run that asks has to end: a skip, or the
+/// failure of the helper.
 pub fn hand_over(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,
-    work: String,
+    work_hash: String,
 ) -> Problem {
     // This is a container for one command, so somebody has stopped the daemon.
     if let Some(own) = container::own().filter(|own| !own.runs_daemon) {
@@ -55,7 +55,8 @@ pub fn hand_over(
     }
     let (state, now) = (StateDir::at(&config.state_dir), clients.clock.now());
     let haste = haste_of(clients.urgency);
-    let earlier = HelperRequest::stored(&state).filter(|it| it.work == work).unwrap_or_default();
+    let earlier =
+        HelperRequest::stored(&state).filter(|it| it.work == work_hash).unwrap_or_default();
     let next_try = earlier.at + backoff::HELPER.after(earlier.tries);
     if haste == Haste::None && (earlier.at..next_try).contains(&now) {
         return match earlier.is_answered {
@@ -71,7 +72,7 @@ pub fn hand_over(
         tries: earlier.tries.saturating_add(1),
         at: now,
         is_answered: false,
-        work,
+        work: work_hash,
         haste,
         ..earlier
     };

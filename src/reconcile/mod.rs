@@ -45,7 +45,7 @@ mod watch;
 
 pub(crate) use engine_events::listen_and_watch;
 pub use engine_events::{FaultListener, listen_to_engine};
-pub(crate) use helper::duty::Duty;
+pub(crate) use helper::task::HelperTask;
 pub(crate) use helper::{HELPER_FLAG, may_roll_back};
 pub use images::disk_space::bytes;
 pub use observe::health::find_incidents;

@@ -47,7 +47,7 @@ use crate::config::Service;
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::apply::blind;
 use crate::reconcile::context::Context;
-use crate::reconcile::helper::{self, duty::Duty};
+use crate::reconcile::helper::{self, task::HelperTask};
 use crate::reconcile::record::{compared, history};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::snapshots::traffic::Traffic;
@@ -346,7 +346,7 @@ impl Run {
         }
         // The rest is the beginning of a run. Register the configured secrets before any output.
         secrets::know(of_service(service));
-        let duty = Duty::of(cx.clients, cx.config, name);
+        let duty = HelperTask::of(cx.clients, cx.config, name);
         if let Some(report) = pause::paused(cx, service)?
             && !duty.map_or(Ok(false), |duty| duty.overrules_pause())?
         {

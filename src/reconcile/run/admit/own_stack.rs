@@ -11,7 +11,7 @@ use crate::decide::answers::Phase;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::helper::{self, duty::Duty};
+use crate::reconcile::helper::{self, task::HelperTask};
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
@@ -69,7 +69,7 @@ pub fn admit(
     let Some(key) = key_in(scope, plan) else { return Ok(()) };
     let cx = scope.cx;
     let actions = blocked::expected(scope, plan, tried)?;
-    if let Some(duty) = Duty::of(cx.clients, cx.config, scope.name()) {
+    if let Some(duty) = HelperTask::of(cx.clients, cx.config, scope.name()) {
         if actions.iter().any(|action| action.belongs_to(&key)) {
             return prepare(scope, &duty, plan, record, &key, wait);
         }
@@ -95,7 +95,7 @@ pub fn admit(
 /// Runs in the helper, before an action on renew's container.
 fn prepare(
     scope: RunScope<'_>,
-    duty: &Duty<'_>,
+    duty: &HelperTask<'_>,
     plan: &Plan,
     record: &Record,
     key: &ServiceKey,

@@ -36,7 +36,7 @@ use crate::decide::waves::Dependencies;
 use crate::docker::engine::{Container, Inspected, Outgoing, State};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::helper::duty::Duty;
+use crate::reconcile::helper::task::HelperTask;
 use crate::reconcile::moved_data::moves;
 use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
@@ -175,7 +175,7 @@ impl Review<'_> {
         }
         // The helper that has updated renew's container also watches the state.
         if let Some(own) = own::key().filter(|own| self.probation.keys().any(|key| key == *own))
-            && let Some(duty) = Duty::of(clients, self.scope.cx.config, self.scope.name())
+            && let Some(duty) = HelperTask::of(clients, self.scope.cx.config, self.scope.name())
             && let Some(message) = duty.unreadable_state()
         {
             faults.entry(own).or_insert((Cause::Unhealthy, message));

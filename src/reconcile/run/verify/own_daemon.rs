@@ -14,7 +14,7 @@ use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::docker::engine::{Inspected, State};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::helper::duty::Duty;
+use crate::reconcile::helper::task::HelperTask;
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -48,7 +48,8 @@ impl DaemonCheck {
         applied: &mut Applied,
     ) -> Resumable<()> {
         let (clients, timeout) = (scope.cx.clients, scope.service.verify.timeout);
-        let Some((duty, key)) = Duty::of(clients, scope.cx.config, scope.name()).zip(own::key())
+        let Some((duty, key)) =
+            HelperTask::of(clients, scope.cx.config, scope.name()).zip(own::key())
         else {
             return Ok(());
         };

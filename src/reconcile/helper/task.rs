@@ -21,7 +21,7 @@ use crate::state::{Quarantine, Record, StateDir};
 use crate::sys::container;
 
 /// The work of the helper in which this process runs.
-pub(crate) struct Duty<'a> {
+pub(crate) struct HelperTask<'a> {
     clients: &'a Clients<'a>,
     config: &'a Config,
     service: &'a str,
@@ -30,21 +30,24 @@ pub(crate) struct Duty<'a> {
     state: StateDir,
 }
 
-/// All that calls for another run when it changes: renew's containers, the record, the commit, and a
-/// person's request.
+/// A change in any of these calls for another run.
 #[derive(PartialEq)]
-pub(crate) struct Glance {
+pub(crate) struct RunTriggers {
     containers: Vec<(ContainerId, State, u64, Option<HealthStatus>)>,
-    written: Option<DateTime<Utc>>,
-    commit: Option<(String, String)>,
+    record_written_at: Option<DateTime<Utc>>,
+    head: Option<(String, String)>,
     haste: Haste,
 }
 
-impl<'a> Duty<'a> {
+impl<'a> HelperTask<'a> {
     /// Returns `None` outside a helper.
-    pub fn of(clients: &'a Clients<'a>, config: &'a Config, service: &'a str) -> Option<Duty<'a>> {
+    pub fn of(
+        clients: &'a Clients<'a>,
+        config: &'a Config,
+        service: &'a str,
+    ) -> Option<HelperTask<'a>> {
         let key = own::key().filter(|_| container::is_helper())?;
-        Some(Duty { clients, config, service, key, state: StateDir::at(&config.state_dir) })
+        Some(HelperTask { clients, config, service, key, state: StateDir::at(&config.state_dir) })
     }
 
     pub fn haste(&self) -> Haste {
@@ -62,14 +65,14 @@ impl<'a> Duty<'a> {
         Ok(found)
     }
 
-    pub fn glance(&self) -> Result<Glance, Problem> {
+    pub fn run_triggers(&self) -> Result<RunTriggers, Problem> {
         let containers = self.containers()?.into_iter();
-        Ok(Glance {
+        Ok(RunTriggers {
             containers: containers
                 .map(|it| (it.id, it.state, it.restart_count, it.health))
                 .collect(),
-            written: self.state.last_written(self.service),
-            commit: commits::head(&self.state),
+            record_written_at: self.state.last_written(self.service),
+            head: commits::head(&self.state),
             haste: self.haste(),
         })
     }
