@@ -27,7 +27,7 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
     let Ok(proxies) = Proxies::find(clients, facts.sites.iter()) else { return findings };
     let timeout = config.service(name).map_or(DEADLINE, |it| DEADLINE.min(it.health.timeout));
     let replies = side_by_side(&facts.sites, |named| {
-        let ways = proxies.ways_to(named, None);
+        let ways = proxies.endpoints_for(named, None);
         let is_asked = ways.is_empty() || !proxies.is_at_rest(named);
         is_asked.then(|| ask_by(ways, named, Precedent::Open, timeout))
     });
@@ -44,7 +44,7 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
 /// Says that a site is protected, or why it is not.
 fn judge(proxies: &Proxies, named: &StackSite, asked: Asked<'_>) -> Result<String, Problem> {
     let (site, reply) = (&named.site, asked.reply);
-    let Some(way) = asked.way else {
+    let Some(way) = asked.endpoint else {
         let ports = Vec::from_iter(site.origins().iter().map(|it| it.port().to_string()));
         let ports = ports.join(" or ");
         let message = format!(

@@ -36,7 +36,7 @@ use crate::problem::{Problem, ROUTER_TAKEN, SITE_UNCHECKED};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::sites::logins::Logins;
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, Way, ask_by, is_on_host};
+use crate::reconcile::sites::proxies::{Proxies, ProxyEndpoint, ask_by, is_on_host};
 use crate::reconcile::sites::routers;
 use crate::secrets::hide;
 use crate::stacks::model::network::sites::labels;
@@ -125,11 +125,13 @@ fn ask(
     let awake = sites.iter().filter(|(_, named)| !proxies.is_at_rest(named));
     let awake = Vec::from_iter(awake.map(|it| (&it.0, &it.1, precedent(it))));
     let replies = side_by_side(&awake, |(_, named, precedent)| {
-        ask_by(proxies.ways_to(named, None), named, *precedent, timeout)
+        ask_by(proxies.endpoints_for(named, None), named, *precedent, timeout)
     });
     let (mut answered, mut silent) = (Vec::new(), Vec::new());
     for ((service, named, precedent), asked) in awake.into_iter().zip(replies) {
-        let Some((status, Way { proxy, origin, address })) = asked.status.zip(asked.way) else {
+        let Some((status, ProxyEndpoint { proxy, origin, address })) =
+            asked.status.zip(asked.endpoint)
+        else {
             let is_news = service == scope.name() && precedent == Precedent::Open;
             silent.extend(is_news.then(|| (named.site.to_string(), asked.entry(at))));
             continue;
@@ -342,7 +344,7 @@ fn held_to(
     }
     let proxies = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
     sites.retain(|(service, named)| {
-        let ways = proxies.ways_to(named, None);
+        let ways = proxies.endpoints_for(named, None);
         let is_concerned = service == scope.name() && is_changed(named)
             || ways.iter().any(|way| changed_proxies.contains(&way.proxy.key()))
             || logins::guards(logins, &changed_logins, named);

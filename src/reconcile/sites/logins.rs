@@ -81,20 +81,21 @@ impl Logins {
         if own.is_empty() { trusted.collect() } else { own }
     }
 
-    /// The logins of a `middleware` that is defined `by` a compose service.
+    /// The logins of a `middleware`.
     fn behind<'s>(
         &'s self,
-        by: &ServiceKey,
+        defined_by: &ServiceKey,
         middleware: &Middleware,
     ) -> Vec<(&'s ServiceKey, &'s str)> {
         let Middleware::ForwardAuth(host) = middleware else { return Vec::new() };
         let has_name = |member: &Member| member.hosts.contains(host);
         // Several stacks may have a `server`.
-        let is_beside = self.0.iter().any(|(key, it)| key.project == by.project && has_name(it));
+        let is_beside =
+            self.0.iter().any(|(key, it)| key.project == defined_by.project && has_name(it));
         let is_named = |key: &ServiceKey, member: &Member| {
-            has_name(member) && (!is_beside || key.project == by.project)
+            has_name(member) && (!is_beside || key.project == defined_by.project)
         };
-        let logins = self.0.iter().filter(|(key, it)| *key == by || is_named(key, it));
+        let logins = self.0.iter().filter(|(key, it)| *key == defined_by || is_named(key, it));
         logins.filter(|(_, it)| !it.is_contained).map(|(key, it)| (key, &*it.service)).collect()
     }
 }
@@ -141,16 +142,16 @@ mod tests {
     use crate::decide::sites::Site;
     use crate::reconcile::sites::named::Source;
 
-    /// Each of `others` is `project/service`, with the label of a middleware if it has one. The
+    /// Names have the form `project/service`, and an empty option defines no middleware. The
     /// project `jail` is contained.
-    fn logins(site: &str, used: &str, others: &[(&str, &str, &str)]) -> String {
+    fn logins(site: &str, used_middlewares: &str, other_services: &[(&str, &str, &str)]) -> String {
         let wiki = json!({ "labels": {
             "traefik.http.routers.a.rule": "Host(`wiki`)",
-            "traefik.http.routers.a.middlewares": used,
+            "traefik.http.routers.a.middlewares": used_middlewares,
             "traefik.http.routers.b.rule": "Host(`wiki`) && PathPrefix(`/open`)",
         } });
         let mut all = vec![("wiki/web", wiki)];
-        for (name, option, value) in others {
+        for (name, option, value) in other_services {
             let label = format!("traefik.http.middlewares.{option}");
             let rule = format!("Host(`{}.test`)", name.replace('/', "."));
             let labels = json!({ label: value, "traefik.http.routers.c.rule": rule });

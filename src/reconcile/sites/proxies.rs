@@ -32,7 +32,7 @@ pub struct Proxies {
 
 /// One place at which a site can be asked.
 #[derive(Clone, Copy)]
-pub struct Way<'a> {
+pub struct ProxyEndpoint<'a> {
     pub proxy: &'a Container,
     pub origin: Origin,
     pub address: SocketAddr,
@@ -43,14 +43,14 @@ pub struct Way<'a> {
 pub struct Asked<'a> {
     pub reply: Reply,
     /// Where the reply came from.
-    pub way: Option<Way<'a>>,
+    pub endpoint: Option<ProxyEndpoint<'a>>,
     /// The status of the reply, if that is an answer.
     pub status: Option<u16>,
 }
 
 impl Asked<'_> {
     pub fn port(&self) -> Option<u16> {
-        self.way.map(|way| way.origin.port())
+        self.endpoint.map(|endpoint| endpoint.origin.port())
     }
 
     /// Sets the `pace` of the next request, at this monotonic time. A first 429 is never an answer. A
@@ -125,39 +125,46 @@ impl Proxies {
     ///
     /// A host may have several proxies on several addresses, and one that does not know the site
     /// may have a page for any name. So if there are proxies that can reach the site's containers
-    /// directly, or one that has `answered` for it before, only those are asked.
-    pub fn ways_to(&self, named: &StackSite, answered: Option<&ServiceKey>) -> Vec<Way<'_>> {
-        let mut ways = Vec::new();
+    /// directly, or one that has answered for it before, only those are asked.
+    pub fn endpoints_for(
+        &self,
+        named: &StackSite,
+        answered_by: Option<&ServiceKey>,
+    ) -> Vec<ProxyEndpoint<'_>> {
+        let mut endpoints = Vec::new();
         for origin in named.site.origins() {
             for (index, address) in self.entrances.iter().filter(|it| it.1.port() == origin.port())
             {
                 let container = &self.containers[*index];
                 if origin.is_of_proxy() || container.project == named.project {
-                    ways.push(Way { proxy: container, origin, address: *address });
+                    endpoints.push(ProxyEndpoint { proxy: container, origin, address: *address });
                 }
             }
         }
         let is_near = |proxy: &Container| {
-            answered.is_some_and(|key| proxy.belongs_to(key)) || self.shares_network(named, proxy)
+            answered_by.is_some_and(|key| proxy.belongs_to(key))
+                || self.shares_network(named, proxy)
         };
         // The proxy that has answered counts even if it is stopped: no other can stand in for it.
-        let is_known = answered.is_some_and(|key| self.containers_of(key).next().is_some());
-        if is_known || ways.iter().any(|way| is_near(way.proxy)) {
-            ways.retain(|way| is_near(way.proxy) || answered.is_none() && is_on_host(way.proxy));
+        let is_known = answered_by.is_some_and(|key| self.containers_of(key).next().is_some());
+        if is_known || endpoints.iter().any(|endpoint| is_near(endpoint.proxy)) {
+            endpoints.retain(|endpoint| {
+                is_near(endpoint.proxy) || answered_by.is_none() && is_on_host(endpoint.proxy)
+            });
         }
-        ways
+        endpoints
     }
 
-    /// Like [`Proxies::ways_to`], for a site with a `debt`. If the proxy that has answered is gone, only
-    /// one that takes its place counts: at its address, or in a network of the site.
-    pub fn ways_for_debt(&self, named: &StackSite, debt: &Debt) -> Vec<Way<'_>> {
-        let mut ways = self.ways_to(named, Some(&debt.proxy));
-        ways.retain(|way| {
-            way.proxy.belongs_to(&debt.proxy)
-                || debt.address.is_none_or(|address| address == way.address.ip())
-                || self.shares_network(named, way.proxy)
+    /// Like [`Proxies::endpoints_for`], for a site with a `debt`. If the proxy that has answered is
+    /// gone, only one that takes its place counts: at its address, or in a network of the site.
+    pub fn endpoints_for_debt(&self, named: &StackSite, debt: &Debt) -> Vec<ProxyEndpoint<'_>> {
+        let mut endpoints = self.endpoints_for(named, Some(&debt.proxy));
+        endpoints.retain(|endpoint| {
+            endpoint.proxy.belongs_to(&debt.proxy)
+                || debt.address.is_none_or(|address| address == endpoint.address.ip())
+                || self.shares_network(named, endpoint.proxy)
         });
-        ways
+        endpoints
     }
 
     /// Returns true if a `proxy` is in a network with a container that may serve a site.
@@ -190,22 +197,22 @@ impl Proxies {
     }
 }
 
-/// Asks a site by these `ways` until it answers, and returns the reply that says most.
+/// Asks a site at these `endpoints` until it answers, and returns the reply that says most.
 pub fn ask_by<'a>(
-    ways: Vec<Way<'a>>,
+    endpoints: Vec<ProxyEndpoint<'a>>,
     named: &StackSite,
     precedent: Precedent,
     timeout: Duration,
 ) -> Asked<'a> {
-    let mut best = Asked { reply: Reply::NoProxy, way: None, status: None };
-    for way in ways {
-        let reply = ask_site(&named.site, way.origin, way.address, timeout);
+    let mut best = Asked { reply: Reply::NoProxy, endpoint: None, status: None };
+    for endpoint in endpoints {
+        let reply = ask_site(&named.site, endpoint.origin, endpoint.address, timeout);
         // If https has a route that fails, a redirect from port 80 leads only there.
         let fails_on_https = best.reply.is_failure() && best.port() == Some(HTTPS_PORT);
         let is_detour = fails_on_https && matches!(reply, Reply::Redirect(..));
-        let is_detour = is_detour && way.origin.port() != HTTPS_PORT;
-        let status = reply.answer(way.origin, precedent).filter(|_| !is_detour);
-        let asked = Asked { reply, way: Some(way), status };
+        let is_detour = is_detour && endpoint.origin.port() != HTTPS_PORT;
+        let status = reply.answer(endpoint.origin, precedent).filter(|_| !is_detour);
+        let asked = Asked { reply, endpoint: Some(endpoint), status };
         if status.is_some() || reply.is_rate_limited() {
             return asked;
         }

@@ -8,22 +8,24 @@ use crate::problem::{Problem, ROUTER_TAKEN};
 use crate::stacks::model::network::{sites, traefik};
 use crate::stacks::stack::Stack;
 
-/// Returns a warning for each such router of the compose services that are `selected`. The engine
-/// is asked only if they have routers.
+/// Returns a warning for each such router of the selected compose services. The engine is asked
+/// only if they have routers.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn clashes(
     clients: &Clients<'_>,
     stacks: &[Stack],
-    selected: impl Fn(&ServiceKey) -> bool,
+    is_selected: impl Fn(&ServiceKey) -> bool,
 ) -> Result<Vec<Problem>, Problem> {
     let mut own = Vec::new();
     for model in stacks.iter().map(Stack::model) {
         for (name, declared) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
             let key = ServiceKey::new(model.project(), name);
             let routers = traefik::routers(&key, &sites::labels(declared));
-            own.extend(routers.into_iter().filter(|_| selected(&key)).map(|it| (key.clone(), it)));
+            own.extend(
+                routers.into_iter().filter(|_| is_selected(&key)).map(|it| (key.clone(), it)),
+            );
         }
     }
     if own.is_empty() {

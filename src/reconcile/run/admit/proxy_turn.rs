@@ -215,7 +215,7 @@ fn turn_of(
     }
     let found = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
     for (service, named) in sites {
-        let ways = found.ways_to(&named, None);
+        let ways = found.endpoints_for(&named, None);
         // A proxy that is down has no ports.
         if ways.is_empty() && !proxies.is_empty()
             || ways.iter().any(|way| proxies.contains(&way.proxy.key()))

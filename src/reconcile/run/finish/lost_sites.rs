@@ -186,7 +186,7 @@ impl SiteReview {
             Vec::from_iter(due.filter_map(|(site, _, debt)| Some((site, awake(site)?, debt))));
         let (now, timeout) = (scope.now(), scope.service.health.timeout);
         let all_asked = side_by_side(&due, |(_, named, debt)| {
-            ask_by(proxies.ways_for_debt(named, debt), named, debt.precedent(), timeout)
+            ask_by(proxies.endpoints_for_debt(named, debt), named, debt.precedent(), timeout)
         });
         let mut replies: Vec<(&String, LastReply)> = Vec::new();
         self.heard.clear();

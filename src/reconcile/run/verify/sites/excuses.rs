@@ -127,7 +127,7 @@ impl Excuses<'_> {
             // The change itself may have restarted the proxy, or put another in its place.
             let is_wanted =
                 self.plan.target.effective().service(proxy).is_some_and(|it| it.replicas > 0);
-            let ways = self.proxies.ways_to(named, None);
+            let ways = self.proxies.endpoints_for(named, None);
             let is_part = is_wanted && self.changed.contains(proxy)
                 || ways.iter().any(|way| self.changed.contains(&way.proxy.key()));
             let runs = self.proxies.containers_of(proxy).any(|it| it.state == State::Running);
