@@ -106,10 +106,10 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
 fn lock_for_rollback(
     config: &Config,
     service: &str,
-    to: Option<u64>,
+    release_id: Option<u64>,
 ) -> Result<(StateDir, ServiceLock), Problem> {
     let (state, clock) = (StateDir::at(&config.state_dir), SystemClock::default());
-    let locked = match announce_rollback(config, service, to, clock.now()) {
+    let locked = match announce_rollback(config, service, release_id, clock.now()) {
         true => state
             .lock_within(service, wanted_rollback::LIFETIME, (&clock, &Cancel::default()))
             .map(|lock| (state.clone(), lock)),
@@ -119,12 +119,13 @@ fn lock_for_rollback(
     locked
 }
 
-/// Asks a run that waits for a site, or soon may, to give way to a rollback to the release `to`.
-/// Returns false if there is no such run, or no such release: the wait then ends in its own rollback.
+/// Asks a run that waits for a site, or soon may, to give way to a rollback to the given release.
+/// Returns false if there is no such run, or no such release: the wait then ends in its own
+/// rollback.
 pub(crate) fn announce_rollback(
     config: &Config,
     service: &str,
-    to: Option<u64>,
+    release_id: Option<u64>,
     now: DateTime<Utc>,
 ) -> bool {
     let state = StateDir::at(&config.state_dir);
@@ -132,7 +133,7 @@ pub(crate) fn announce_rollback(
     let may_give_way = RunningChange::of(&state, service).is_some()
         && state.record(service).is_ok_and(|record| {
             (record.pending.sites.is_some() || has_debts())
-                && find_release(&state, service, &record, to).is_ok()
+                && find_release(&state, service, &record, release_id).is_ok()
         });
     if may_give_way {
         wanted_rollback::post(&state, service, now);
@@ -176,35 +177,35 @@ fn reopen_attempts(record: &mut Record) {
     begun.for_each(Attempt::begin_anew);
 }
 
-/// Orders a service to go back to the release `to`, by default the previous one, and to stay there.
-/// Returns that release.
+/// Orders a service to go back to the given release, by default the previous one, and to stay
+/// there. Returns that release.
 ///
 /// # Errors
 /// Fails if there is no such release, another run has the lock, or the state cannot be written.
 pub fn rollback(
     config: &Config,
     service: &str,
-    to: Option<u64>,
+    release_id: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
-    let (state, lock) = lock_for_rollback(config, service, to)?;
+    let (state, lock) = lock_for_rollback(config, service, release_id)?;
     let record = state.record(service)?;
     // The same rollback, without data, has begun already. The record has its release by then.
-    if begun_order(&record, to).is_some_and(|order| order.copies.is_empty()) {
+    if begun_order(&record, release_id).is_some_and(|order| order.copies.is_empty()) {
         return Ok(Release::of(&record));
     }
     refuse_beside_order(service, &record)?;
-    let release = find_release(&state, service, &record, to)?;
+    let release = find_release(&state, service, &record, release_id)?;
     store_order(&state, &lock, record, order_for(&release, now))?;
     Ok(release)
 }
 
-/// The rollback to the release `to` that a killed run has begun, if there is one. A script that
+/// The rollback to the given release that a killed run has begun, if there is one. A script that
 /// repeats its command then finishes that rollback instead of being refused.
-fn begun_order(record: &Record, to: Option<u64>) -> Option<&RollbackOrder> {
+fn begun_order(record: &Record, release_id: Option<u64>) -> Option<&RollbackOrder> {
     // An order without a hold only restores data, and is no rollback.
     let begun = record.order.as_ref().filter(|it| matches!(it.stage, OrderStage::Begun(_)));
-    begun.filter(|order| order.hold.is_some() && to.is_none_or(|to| to == order.release))
+    begun.filter(|order| order.hold.is_some() && release_id.is_none_or(|id| id == order.release))
 }
 
 /// Refuses a new order while another has begun and not ended. The begun order stores the state to
@@ -226,26 +227,28 @@ fn has_gone_back(record: &Record) -> bool {
         || record.hold.is_some()
 }
 
-/// Finds the release `to`, or else the one that a service goes back to by default.
+/// Finds the given release, or else the one that a service goes back to by default.
 fn find_release(
     state: &StateDir,
     service: &str,
     record: &Record,
-    to: Option<u64>,
+    release_id: Option<u64>,
 ) -> Result<Release, Problem> {
     let releases = releases::load(state, service);
-    if to.is_none() && has_gone_back(record) {
+    if release_id.is_none() && has_gone_back(record) {
         return Err(back_already(service, record, &releases));
     }
     // If the last change failed and was left running, the release to return to is the current one.
     // It was archived when that change began, unless the rest of the change became a new release.
     let is_archived = releases.iter().any(|release| release.id == record.release);
     let is_ahead = is_archived && has_unreleased_attempt(record) || has_unreleased_signal(record);
-    let to = to.or(is_ahead.then_some(record.release));
-    if to == Some(record.release) && !record.projects.is_empty() {
+    let release_id = release_id.or(is_ahead.then_some(record.release));
+    if release_id == Some(record.release) && !record.projects.is_empty() {
         return Ok(Release::of(record));
     }
-    choose(&releases, record, to).cloned().ok_or_else(|| no_release(service, to, &releases))
+    choose(&releases, record, release_id)
+        .cloned()
+        .ok_or_else(|| no_release(service, release_id, &releases))
 }
 
 /// The order to go to a release without its data, and to stay there.
@@ -276,9 +279,9 @@ fn store_order(
     state.store(lock, &Record { order: Some(order), ..record })
 }
 
-fn no_release(service: &str, to: Option<u64>, releases: &[Release]) -> Problem {
+fn no_release(service: &str, release_id: Option<u64>, releases: &[Release]) -> Problem {
     let known: Vec<String> = releases.iter().map(|release| release.id.to_string()).collect();
-    let (message, resolution) = match (to, known.is_empty()) {
+    let (message, resolution) = match (release_id, known.is_empty()) {
         (_, true) => (
             format!("no earlier release of {service} is kept"),
             "releases are kept from the first change on; `git revert` and a push go back as well"
@@ -338,9 +341,13 @@ fn back_already(service: &str, record: &Record, releases: &[Release]) -> Problem
     )
 }
 
-/// The release `to`, or else the newest one before the current release.
-fn choose<'r>(releases: &'r [Release], record: &Record, to: Option<u64>) -> Option<&'r Release> {
-    match to {
+/// The given release, or else the newest one before the current release.
+fn choose<'r>(
+    releases: &'r [Release],
+    record: &Record,
+    release_id: Option<u64>,
+) -> Option<&'r Release> {
+    match release_id {
         Some(id) => releases.iter().find(|release| release.id == id),
         None => releases.iter().rev().find(|release| release.id < record.release),
     }

@@ -154,13 +154,20 @@ fn find_unrecorded(
         let Some(first) = engine.inspect(&container.id)? else { continue };
         let joins = joins.for_container(container)?;
         // If only the version of compose makes the hash useless, the full settings of the container
-        // are read (`shown`), to be compared instead.
+        // are read, to be compared instead.
         let can_compare_settings = stack.may_hash_otherwise(container)
             && !container.compose_version().starts_with("1.")
             && container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()))
             && model.service(name).is_some_and(is_comparable);
-        let shown = if can_compare_settings { Shown::read(engine, container)? } else { None };
-        all_unrecorded.push(Unrecorded { name: name.clone(), first, joins, containers, shown });
+        let full_settings =
+            if can_compare_settings { Shown::read(engine, container)? } else { None };
+        all_unrecorded.push(Unrecorded {
+            name: name.clone(),
+            first,
+            joins,
+            containers,
+            full_settings,
+        });
     }
     Ok(all_unrecorded)
 }
@@ -176,10 +183,10 @@ fn is_known(record: &Record, project: &str, name: &str) -> bool {
 }
 
 /// Finds an earlier record of the same containers: from before the compose service left git, or
-/// from another service, present or former. `own` is the name of the service that takes over.
+/// from another service, present or former.
 fn last_record(
     cx: &Context<'_>,
-    own: &str,
+    own_service: &str,
     project: &str,
     unrecorded: &Unrecorded,
 ) -> Option<ServiceRecord> {
@@ -191,7 +198,7 @@ fn last_record(
                 && unrecorded.containers.iter().all(|c| known.containers.contains(&c.id.0))
             {
                 // The env file of another service says nothing about this one.
-                let env_sha256 = known.env_sha256.clone().filter(|_| name == own);
+                let env_sha256 = known.env_sha256.clone().filter(|_| name == own_service);
                 return Some(ServiceRecord { env_sha256, ..known.clone() });
             }
         }
@@ -240,8 +247,9 @@ impl StackTakeover<'_> {
         }
         let stack = &self.target.stack;
         // More candidates help only if some container can confirm one, by its hash or its settings.
-        let can_tell =
-            |it: &Unrecorded| it.shown.is_some() || it.incomparable_reason(stack, top).is_none();
+        let can_tell = |it: &Unrecorded| {
+            it.full_settings.is_some() || it.incomparable_reason(stack, top).is_none()
+        };
         let can_confirm = all_unrecorded.iter().any(can_tell);
         if !can_confirm && self.knows_files_on_disk() {
             return Ok(());
@@ -282,7 +290,7 @@ impl StackTakeover<'_> {
         self.on_disk.is_some() || self.files_behind().next().is_none()
     }
 
-    /// Returns true if the working tree has all `files_behind` as `commit` has them.
+    /// Returns true if all files that are behind the target are on disk as `commit` has them.
     fn is_on_disk(&self, commit: &Commit) -> Result<bool, Problem> {
         let moves = self.cx.worktree.diff().differences_from(commit)?;
         let other = moves.iter().filter(|it| it.changes_file()).map(|it| it.path.clone());
@@ -294,7 +302,7 @@ impl StackTakeover<'_> {
     fn explains_all(&self, all_unrecorded: &[Unrecorded]) -> bool {
         let is_shown_by = |it: &Unrecorded| {
             let mut candidates = std::iter::once(&self.target).chain(&self.others);
-            it.shown.is_some() && candidates.any(|origin| resembles(origin, it))
+            it.full_settings.is_some() && candidates.any(|origin| resembles(origin, it))
         };
         all_unrecorded.iter().all(|it| self.origin_of(it).is_some() || is_shown_by(it))
     }
@@ -392,9 +400,9 @@ impl StackTakeover<'_> {
         let Some(declared) = origin.declared.services.get(name) else { return Ok(None) };
         let is_target = origin.commit == self.target.commit;
         // Whichever commit the definition comes from, the containers see the mounted files of the
-        // working tree. `before` describes those files.
+        // working tree.
         let in_tree = self.others.get(self.on_disk.unwrap_or_default());
-        let before = in_tree.and_then(|tree| {
+        let record_in_tree = in_tree.and_then(|tree| {
             let declared = tree.declared.services.get(name)?;
             declared_record(&tree.stack, name, declared, None, &Unmoved::default())
         });
@@ -402,7 +410,8 @@ impl StackTakeover<'_> {
         // A container created in another directory mounts nothing of this working tree.
         let is_here = unrecorded.was_created_in(&self.target.stack.folder(self.cx.git.top()));
         let unmoved = if is_target && is_here { &self.unmoved } else { &nothing_unmoved };
-        let entry = declared_record(&origin.stack, name, declared, before.as_ref(), unmoved);
+        let entry =
+            declared_record(&origin.stack, name, declared, record_in_tree.as_ref(), unmoved);
         let Some(entry) = entry else { return Ok(None) };
         let engine = self.cx.clients.engine()?;
         let first = &unrecorded.first;
@@ -435,11 +444,11 @@ impl StackTakeover<'_> {
         let stack = &self.target.stack;
         // Describe for the user in which settings the containers differ from git.
         let definition = definition_from_labels(self.cx, stack, unrecorded);
-        let keys = match &definition {
+        let differing_keys = match &definition {
             Some(definition) => difference(definition, &record.definition),
             None => shown_difference(&self.target, &record.definition, unrecorded),
         };
-        let how = describe_origin(&self.target, unrecorded, &keys, self.cx.git.top());
+        let how = describe_origin(&self.target, unrecorded, &differing_keys, self.cx.git.top());
         let unlike = Unlike { how, declared_sha256: record.definition_sha256.clone() };
         let definition = definition.or_else(|| as_decrypted(&record.definition, &unrecorded.first));
         let definition = definition.unwrap_or_else(|| record.definition.clone());

@@ -68,30 +68,37 @@ pub fn note(
 
 /// Records the change of a mount's source as a move if the new folder has the content of the old
 /// one, and else as a fresh start. Snapshots of the old folder follow a move.
-fn enter(data: &mut DataRecord, service: String, [from, to]: [String; 2], [old, new]: [&Path; 2]) {
-    // `to` is in use again, so an earlier move away from it no longer applies.
-    data.moves.get_mut(&service).and_then(|moves| moves.remove(&to));
-    let Some(old_names) = entries(old) else { return };
+fn enter(
+    data: &mut DataRecord,
+    service: String,
+    [old_source, new_source]: [String; 2],
+    [old_folder, new_folder]: [&Path; 2],
+) {
+    // The new source is in use again, so an earlier move away from it no longer applies.
+    data.moves.get_mut(&service).and_then(|moves| moves.remove(&new_source));
+    let Some(old_names) = entries(old_folder) else { return };
     // Half of the old names are enough, because lock files and logs come and go.
-    let has_arrived = entries(new).map_or(old_names.is_empty(), |new_names| {
+    let has_arrived = entries(new_folder).map_or(old_names.is_empty(), |new_names| {
         !new_names.is_empty() && (&old_names & &new_names).len() * 2 >= old_names.len()
     });
     // If the new folder began as a fresh start, its content is no sign of a move: a version that
     // failed there has filled it by itself.
-    if !has_arrived || data.fresh_starts.contains(&to) && !old_names.is_empty() {
-        data.fresh_starts.insert(to);
+    if !has_arrived || data.fresh_starts.contains(&new_source) && !old_names.is_empty() {
+        data.fresh_starts.insert(new_source);
         return;
     }
-    for copy in
-        data.copies.iter_mut().filter(|it| it.place == old && it.stage != CopyStage::Restoring)
+    for copy in data
+        .copies
+        .iter_mut()
+        .filter(|it| it.place == old_folder && it.stage != CopyStage::Restoring)
     {
-        copy.place = new.to_path_buf();
+        copy.place = new_folder.to_path_buf();
     }
-    data.fresh_starts.remove(&to);
-    // Earlier moves that ended at `from` lead on to `to`.
+    data.fresh_starts.remove(&new_source);
+    // Earlier moves that ended at the old source lead on to the new one.
     let moves = data.moves.entry(service).or_default();
-    moves.values_mut().filter(|it| **it == from).for_each(|it| it.clone_from(&to));
-    moves.insert(from, to);
+    moves.values_mut().filter(|it| **it == old_source).for_each(|it| it.clone_from(&new_source));
+    moves.insert(old_source, new_source);
 }
 
 /// The names in a folder, or one empty name for a file; `None` if renew may not look. A relative

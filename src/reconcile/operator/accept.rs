@@ -103,15 +103,14 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     }
     let service = Arc::clone(&target.service);
     let observation = target.observe(scope.with(&service), &record, &[].into())?;
-    // Find the changes that git asks for (`actions`) and everything that could be refused
-    // (`found`). That includes overwriting a tracked file which a container has written.
+    // What could be refused includes overwriting a tracked file which a container has written.
     let memory = target.stacks.memory(&observation.record);
-    let actions = wanted(&target.desired, &memory, &observation.observed);
-    let mut found = dangers(&target.desired, &memory, &observation.observed);
-    found.extend(unplanned_dangers(scope, &target));
-    found.extend(written_files::of_order(scope, &target, &record)?);
+    let wanted_changes = wanted(&target.desired, &memory, &observation.observed);
+    let mut refusals = dangers(&target.desired, &memory, &observation.observed);
+    refusals.extend(unplanned_dangers(scope, &target));
+    refusals.extend(written_files::of_order(scope, &target, &record)?);
     // A rollback may have left a change of a network undone, which the record does not show.
-    let left = actions
+    let left = wanted_changes
         .iter()
         .filter_map(|it| networks::left_behind(&target.desired, &observation, &it.key()));
     let left_networks = Vec::from_iter(left);
@@ -123,25 +122,28 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         _ if Danger::names_written_file(&danger.fingerprint) => true,
         // A mount that exposes the repository can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
-        _ => left_networks.contains(danger) || actions.iter().any(|it| danger.is_caused_by(it)),
+        _ => {
+            left_networks.contains(danger)
+                || wanted_changes.iter().any(|it| danger.is_caused_by(it))
+        }
     };
     // `MadeOtherwise` marks a container from a definition that is not in git. If it needs no
     // change, accepting recreates it, so that happens only if the operator has nothing else to
     // accept.
-    let nothing_applies = !found.iter().any(applies);
-    found.retain(|danger| {
+    let nothing_applies = !refusals.iter().any(applies);
+    refusals.retain(|danger| {
         applies(danger) || nothing_applies && danger.kind == DangerKind::MadeOtherwise
     });
-    found.iter_mut().for_each(|danger| target.add_facts_to(&mut danger.description));
+    refusals.iter_mut().for_each(|danger| target.add_facts_to(&mut danger.description));
     // Privileges that the configuration forbids cannot be accepted. They are an error if there is
     // nothing else, and otherwise a warning.
-    let (forbidden, found): (Vec<Danger>, Vec<Danger>) =
-        found.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
+    let (forbidden, refusals): (Vec<Danger>, Vec<Danger>) =
+        refusals.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
     let keys = forbidden.iter().flat_map(|danger| {
         danger.services.iter().map(move |name| ServiceKey::new(&danger.project, name))
     });
     match not_allowed(&target.desired, keys) {
-        Some(problem) if found.is_empty() => return Err(problem),
+        Some(problem) if refusals.is_empty() => return Err(problem),
         Some(problem) => log::warn!("{problem}"),
         None => {}
     }
@@ -149,7 +151,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         log::warn!("this cannot be accepted: {problem}");
     }
     let (before, now): (Vec<Danger>, Vec<Danger>) =
-        found.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
+        refusals.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
     // back anything that is accepted.

@@ -18,8 +18,8 @@ use crate::secrets;
 use crate::state::record::approvals::{ApprovalRequest, Approved};
 use crate::text::sanitize::one_line;
 
-/// Approves the change that waits, in the name of `by`, and returns it. Without an `id`, the change
-/// is meant that the last run has asked about. Returns `None` if nothing needs approval.
+/// Approves the change that waits, and returns it. Without an `id`, the change is meant that the
+/// last run has asked about. Returns `None` if nothing needs approval.
 ///
 /// # Errors
 /// Fails if another change waits than the one that is meant, no plan can be made, or the state
@@ -29,7 +29,7 @@ pub(crate) fn approve(
     request: &PassRequest<'_>,
     service: &Service,
     id: Option<&str>,
-    by: &str,
+    approver: &str,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let _run = secrets::SecretScope::open();
     let approved = with_preview_context(clients, request, |cx, fetch_error| {
@@ -37,7 +37,7 @@ pub(crate) fn approve(
         // harm if the remote has a newer one.
         cx.report(fetch_error).problems.iter().for_each(|problem| log::warn!("{problem}"));
         cx.state.prepare()?;
-        store(cx, service, id, by)
+        store(cx, service, id, approver)
     });
     approved.flatten().map_err(Problem::without_secrets)
 }
@@ -47,7 +47,7 @@ fn store(
     cx: &Context<'_>,
     service: &Service,
     id: Option<&str>,
-    by: &str,
+    approver: &str,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
     let lock = cx.state.lock_between_ticks(name)?;
@@ -60,46 +60,41 @@ fn store(
     let mut approvals =
         target.observe(scope.with(&service), &resolved, &[].into())?.record.approvals;
     let mut record = cx.state.record(name)?;
-    // `request` is the change that waits at present, whereas the stored `record` has the one that
-    // the last run asked about. That one is intended unless the person has given an id.
-    let request = approvals.request.take();
-    let intended_id = id.or(record
-        .approvals
-        .request
-        .as_ref()
-        .filter(|_| request.is_some())
-        .map(|it| it.id.as_str()));
+    // The change that the last run asked about is intended, unless the person has given an id.
+    let waiting = approvals.request.take();
+    let last_asked = record.approvals.request.as_ref().filter(|_| waiting.is_some());
+    let intended_id = id.or(last_asked.map(|it| it.id.as_str()));
     // If the intended change is not the one that waits, that is an error, unless it is approved
     // already and nothing else waits.
     if let Some(intended_id) = intended_id
         .map(str::to_lowercase)
-        .filter(|it| request.as_ref().is_none_or(|now| now.id != *it))
+        .filter(|it| waiting.as_ref().is_none_or(|now| now.id != *it))
     {
-        let is_given = request.is_none() && approvals.given.iter().any(|it| it.id == intended_id);
+        let is_given = waiting.is_none() && approvals.given.iter().any(|it| it.id == intended_id);
         return if is_given {
             Ok(None)
         } else {
-            Err(outdated(name, &intended_id, request.as_ref()))
+            Err(outdated(name, &intended_id, waiting.as_ref()))
         };
     }
-    let Some(request) = request else { return Ok(None) };
-    // `targets` has the exact versions that wait.
+    let Some(waiting) = waiting else { return Ok(None) };
+    // The approval is for the exact versions that wait.
     let given = target.question.targets.drain(..).map(|target| Approved {
         target,
-        id: request.id.clone(),
-        by: by.to_owned(),
+        id: waiting.id.clone(),
+        by: approver.to_owned(),
         is_in_git: false,
     });
     approvals.grant(given);
     record.approvals = approvals;
-    cx.state.store(&lock, &record).map(|()| Some(request))
+    cx.state.store(&lock, &record).map(|()| Some(waiting))
 }
 
-fn outdated(service: &str, id: &str, now: Option<&ApprovalRequest>) -> Problem {
-    let (waits, resolution) = match now {
-        Some(now) => (
-            format!("this one is: {}", now.changes.join("; ")),
-            format!("{} approves that", now.command(service)),
+fn outdated(service: &str, id: &str, waiting: Option<&ApprovalRequest>) -> Problem {
+    let (waits, resolution) = match waiting {
+        Some(waiting) => (
+            format!("this one is: {}", waiting.changes.join("; ")),
+            format!("{} approves that", waiting.command(service)),
         ),
         None => (
             "nor is any other".to_owned(),

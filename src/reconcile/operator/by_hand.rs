@@ -179,14 +179,14 @@ impl ByHand {
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());
             resolver.begin_stack(&spec)?;
-            // `plain` has the decrypted files of the stack.
-            let plain = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
-            if plain.is_empty() && tree == Tree::Released {
+            let plain_files = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
+            if plain_files.is_empty() && tree == Tree::Released {
                 continue;
             }
             let resolve = |spec: &StackSpec| {
-                let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
-                plain.mounts().store(&resolved).map(|()| resolved)
+                let resolved =
+                    plain_files.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
+                plain_files.mounts().store(&resolved).map(|()| resolved)
             };
             let Resolved { mut model, services, decrypted, .. } = resolve(&spec)?;
             let profiles = Model::new(&model).profiles();
@@ -204,7 +204,7 @@ impl ByHand {
             self.held_back.extend(held_back.keep_to_release(&mut model));
             held_back.add_leaving(&mut model);
             if decrypted.is_empty()
-                && !plain.has_env_files()
+                && !plain_files.has_env_files()
                 && model == as_typed
                 && tree != Tree::Mixed
             {
@@ -224,11 +224,12 @@ impl ByHand {
         Ok(())
     }
 
-    /// Returns a path at which compose can read `text`, the result of the command in a `field`.
-    fn in_memory(&mut self, text: &str, field: Cause) -> Result<PathBuf, Problem> {
-        let file = MemoryFile::new(text.as_bytes()).map_err(|cause| {
-            let message = format!("cannot pass the output of {} to compose: {cause}", field.key());
-            Problem::setup(field, message, "check the memory and the limits of this host")
+    /// Returns a path at which compose can read the `output` of a command.
+    fn in_memory(&mut self, output: &str, command_field: Cause) -> Result<PathBuf, Problem> {
+        let file = MemoryFile::new(output.as_bytes()).map_err(|cause| {
+            let message =
+                format!("cannot pass the output of {} to compose: {cause}", command_field.key());
+            Problem::setup(command_field, message, "check the memory and the limits of this host")
         })?;
         let path = file.path();
         self.files.push(file);

@@ -96,10 +96,10 @@ impl<'r> HeldBack<'r> {
         let mut changed = BTreeSet::new();
         let as_typed = model.clone();
         let typed_model = Model::new(&as_typed);
-        // `moved_tags` has only the replacements for references that the release itself uses.
         let replacements = self.replacements();
-        let mut moved_tags = replacements.clone();
-        moved_tags.retain(|reference, _| self.record.image_pairs().any(|(it, _)| it == reference));
+        let mut moved_tag_replacements = replacements.clone();
+        moved_tag_replacements
+            .retain(|reference, _| self.record.image_pairs().any(|(it, _)| it == reference));
         for (name, service) in typed_model.services() {
             let key = ServiceKey::new(typed_model.project(), name);
             let typed = ServiceRecord {
@@ -124,7 +124,8 @@ impl<'r> HeldBack<'r> {
             // released with the new reference there keeps it, so for it only moved tags are
             // replaced.
             let is_released = merged == typed && self.record.service(&key).is_some();
-            let helper_replacements = if is_released { &moved_tags } else { &replacements };
+            let helper_replacements =
+                if is_released { &moved_tag_replacements } else { &replacements };
             replace_helper_images(&mut merged.definition["service"], helper_replacements);
             // A `pull_policy` such as `always` would replace the pinned image, so it is overridden.
             let would_fetch = image.is_some() && typed_model.fetches_at_start(service);
@@ -145,8 +146,7 @@ impl<'r> HeldBack<'r> {
         changed
     }
 
-    /// Returns the `typed` compose service (as the working tree declares it) without its pending
-    /// change.
+    /// Returns a compose service of the working tree without its pending change.
     fn without_pending(&self, key: &ServiceKey, typed: &ServiceRecord) -> ServiceRecord {
         let mut merged = typed.clone();
         let Some(waiting) = self.record.pending.of(key).and_then(|it| it.in_tree.as_ref()) else {

@@ -154,8 +154,8 @@ impl<'a> PushIntake<'a> {
         if has_branch && self.fetch(&position) {
             position = self.position()?;
         }
-        // Only a commit that passes the checks gets its pack kept. `base` is the tip of the branch
-        // at the time of the push, and is stored only if the host follows a branch.
+        // Only a commit that passes the checks gets its pack kept. The tip of the branch is stored
+        // with it only if the host follows a branch.
         let (mut push, _) = self.judge(operator, &pack, &position)?;
         push.run = run.to_owned();
         push.base = push.base.filter(|_| has_branch);
@@ -213,17 +213,17 @@ impl<'a> PushIntake<'a> {
         position: &TreePosition,
     ) -> Result<(PushedCommit, TargetChoice), Problem> {
         let (config, git, id) = (self.request.config, &pack.reader, &pack.commit.id);
-        // `accepted` is the last commit that passed these checks, or else the one that is checked
-        // out. A blank repository has none.
+        // The commit that is checked out stands in if none has passed these checks yet. A blank
+        // repository has neither.
         let previous_push = pushed::load(&self.state)?;
         let head = (!git::push::blank::is_blank(&position.head)).then(|| position.head.id.clone());
-        let accepted = head.map(|head| commits::accepted(&self.state).unwrap_or(head));
+        let last_accepted = head.map(|head| commits::accepted(&self.state).unwrap_or(head));
         if let Some(signers) = &config.repo.allowed_signers {
             AllowedSigners::read(signers, git)?.verify(git, id)?;
         }
-        // With `fast_forward_only`, the commit has to build on the previous push, or else on that
-        // commit.
-        let last = previous_push.as_ref().map(|push| &push.commit).or(accepted.as_ref());
+        // With `fast_forward_only`, the commit has to build on the previous push, or else on the
+        // last accepted commit.
+        let last = previous_push.as_ref().map(|push| &push.commit).or(last_accepted.as_ref());
         if let Some(last) = last.filter(|_| config.repo.fast_forward_only) {
             git::fast_forward::check_push(git, id, last)?;
         }
@@ -237,7 +237,7 @@ impl<'a> PushIntake<'a> {
             base: tip.map(|tip| tip.id.clone()),
             in_branch: tip
                 .map_or(Ok(false), |tip| git::fast_forward::is_ancestor(git, id, &tip.id))?,
-            accepted: previous_push.map_or(accepted, |push| push.accepted),
+            accepted: previous_push.map_or(last_accepted, |push| push.accepted),
         };
         // Choose the target as a pass would after this push, which applies the remaining checks.
         let wanted = pack.commit.clone();

@@ -73,7 +73,6 @@ pub fn find(cx: &Context<'_>, stacks: &[Stack]) -> Result<Places, Problem> {
 /// # Errors
 /// Fails if git does not answer.
 pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem> {
-    // `decrypted_dir` is the folder in which renew keeps the decrypted files that containers mount.
     let (top, decrypted_dir) = (real(cx.git.top()), real(&cx.state.opened()));
     let may_be_tracked =
         places.keys().any(|it| matches!(it, Data::Path(it) if it.starts_with(&top)));

@@ -57,7 +57,7 @@ pub struct Copying {
     /// The steps that are left, each with its index in `copies`.
     steps: VecDeque<(Step, usize)>,
     /// The file that records the child.
-    running: PathBuf,
+    running_file: PathBuf,
     child: Option<Background>,
     /// The monotonic time at which the writers had stopped.
     began: Option<Duration>,
@@ -80,11 +80,11 @@ impl Step {
 }
 
 impl Copying {
-    /// Makes the empty folders of `copies`. Each child will be noted in the file `running`.
+    /// Makes the empty folders of `copies`. Each child will be noted in the `running_file`.
     ///
     /// # Errors
     /// Fails if a folder cannot be made, or could not be exchanged with the data.
-    pub fn prepare(copies: Vec<DataCopy>, running: &Path) -> Result<Copying, Problem> {
+    pub fn prepare(copies: Vec<DataCopy>, running_file: &Path) -> Result<Copying, Problem> {
         for snapshot in &copies {
             folders::make_place_for(&snapshot.path)
                 .and_then(|()| folders::inherit_nocow(&snapshot.place, &snapshot.path))
@@ -98,19 +98,25 @@ impl Copying {
         }
         let of_all = |step| (0..copies.len()).map(move |number| (step, number));
         let steps = of_all(Step::Fill).chain(of_all(Step::Flush)).collect();
-        Ok(Copying { copies, steps, running: running.to_path_buf(), child: None, began: None })
+        Ok(Copying {
+            copies,
+            steps,
+            running_file: running_file.to_path_buf(),
+            child: None,
+            began: None,
+        })
     }
 
     /// Continues copying until all folders are complete. While a child works, it returns a `Halt`
-    /// that asks to be called again. All writers must have been down `since` that time. Returns the
-    /// inode of each folder of the snapshot, by its path.
+    /// that asks to be called again. No writer may have run since the stop. Returns the inode of
+    /// each folder of the snapshot, by its path.
     ///
     /// # Errors
     /// Fails if copying does, if a writer has run meanwhile, or if renew has to stop at once.
     pub fn advance(
         &mut self,
         clients: &Clients<'_>,
-        since: DateTime<Utc>,
+        writers_stopped_at: DateTime<Utc>,
     ) -> Resumable<Vec<(PathBuf, u64)>> {
         if self.began.is_none() {
             // Before it stopped, a container may have replaced a part of the path with a symbolic
@@ -134,10 +140,11 @@ impl Copying {
                 }
             }
             let Some((step, number)) = self.steps.pop_front() else { break };
-            let job = Job { record: Some(self.running.clone()), ..step.job(&self.copies[number]) };
+            let job =
+                Job { record: Some(self.running_file.clone()), ..step.job(&self.copies[number]) };
             self.child = Some(Background::start(job).map_err(failed)?);
         }
-        self.check_undisturbed(clients, since)?;
+        self.check_undisturbed(clients, writers_stopped_at)?;
         Ok(self.inodes()?)
     }
 
@@ -154,11 +161,11 @@ impl Copying {
     }
 
     /// Fails if a container that can write the data runs, or belongs to a compose project and has
-    /// been started `since` that time.
+    /// been started since the stop.
     fn check_undisturbed(
         &self,
         clients: &Clients<'_>,
-        since: DateTime<Utc>,
+        writers_stopped_at: DateTime<Utc>,
     ) -> Result<(), Problem> {
         let engine = clients.engine()?;
         let places: Vec<&Path> =
@@ -169,7 +176,7 @@ impl Copying {
         for container in &own {
             if Users::writes(engine, container, &places)?
                 && let Some(seen) = engine.inspect(&container.id)?
-                && (seen.has_process() || seen.started_at > Some(since))
+                && (seen.has_process() || seen.started_at > Some(writers_stopped_at))
             {
                 return disturbed(&container.name);
             }

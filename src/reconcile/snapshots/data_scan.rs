@@ -187,27 +187,26 @@ impl DataScanner<'_> {
         of_data.chain(of_programs.flatten()).collect()
     }
 
-    /// Checks and measures the `listed` data. `earlier` has the existing snapshots of the service,
-    /// and `own` the compose services that the run may stop.
+    /// Checks and measures the `listed` data.
     ///
     /// # Errors
     /// Fails with the first obstacle to data that a list names.
     pub fn scan(
         &self,
         listed: &Listed,
-        earlier: &DataRecord,
-        own: &Keys,
+        existing_snapshots: &DataRecord,
+        stoppable: &Keys,
     ) -> Result<DataScan, Problem> {
         let (mut scan, mut optional) = (DataScan::default(), Vec::new());
         // Measure everything. Data that a list names is required, and the rest is optional.
         for (folder, wanted) in listed {
-            match (self.measure(wanted, own), &wanted.origin) {
+            match (self.measure(wanted, stoppable), &wanted.origin) {
                 (part, Origin::Named) => scan.parts.extend(part?),
                 (Ok(part), _) => optional.extend(part),
                 (Err(problem), _) => scan.leave_out(folder, problem)?,
             }
         }
-        scan.in_the_way = self.check_space(&scan.parts, earlier)?;
+        scan.in_the_way = self.check_space(&scan.parts, existing_snapshots)?;
         // Without a usable `cp` and `sync` nothing can be copied, which is an error only for
         // required data.
         if scan.parts.len() + optional.len() > 0
@@ -224,7 +223,7 @@ impl DataScanner<'_> {
         optional.sort_by_key(|part| part.bytes);
         for part in optional {
             let with_it = [&scan.parts[..], std::slice::from_ref(&part)].concat();
-            match self.check_space(&with_it, earlier) {
+            match self.check_space(&with_it, existing_snapshots) {
                 Ok(in_the_way) => (scan.parts, scan.in_the_way) = (with_it, in_the_way),
                 Err(problem) => {
                     let why = format!("with {}, {}", part.of, problem.message);
@@ -236,7 +235,7 @@ impl DataScanner<'_> {
     }
 
     /// Checks and measures one volume or folder; `None` if it does not exist yet.
-    fn measure(&self, wanted: &Wanted, own: &Keys) -> Result<Option<Part>, Problem> {
+    fn measure(&self, wanted: &Wanted, stoppable: &Keys) -> Result<Option<Part>, Problem> {
         let Wanted { data, declaring, origin } = wanted;
         if let Origin::Unfit(obstacle) = origin {
             return Err(obstacle.clone());
@@ -246,7 +245,7 @@ impl DataScanner<'_> {
             return Err(impossible(&denied.message, denied.resolution.clone()));
         }
         let Some(place) = self.obstacles().place(data)? else { return Ok(None) };
-        let users = Users::of(self.cx.clients.engine()?, &[&place], |key| own.contains(key))?;
+        let users = Users::of(self.cx.clients.engine()?, &[&place], |key| stoppable.contains(key))?;
         check_users(self.service, &users).map_err(|(why, resolution)| match origin {
             Origin::Named => impossible(why, resolution),
             Origin::Found | Origin::Unfit(_) => impossible(format!("{data}: {why}"), resolution),
@@ -289,7 +288,7 @@ impl DataScanner<'_> {
     fn check_space(
         &self,
         parts: &[Part],
-        earlier: &DataRecord,
+        existing_snapshots: &DataRecord,
     ) -> Result<BTreeSet<PathBuf>, Problem> {
         let mut by_disk: BTreeMap<u64, (&Path, u64)> = BTreeMap::new();
         for part in parts {
@@ -314,7 +313,7 @@ impl DataScanner<'_> {
             let lacking = needed.saturating_add(floor).saturating_sub(free);
             // If space is lacking, all spare snapshots on this disk give way.
             let spare = || {
-                earlier.at(CopyStage::Kept).filter(|it| {
+                existing_snapshots.at(CopyStage::Kept).filter(|it| {
                     lacking > 0 && it.is_spare && folders::device(&it.path) == Some(disk)
                 })
             };

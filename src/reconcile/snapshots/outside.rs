@@ -25,11 +25,10 @@ use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 
-/// The surroundings of one circle. The field `members` has all compose services of the service,
-/// whereas `circle.members` has only those of the circle.
+/// The surroundings of one circle.
 pub struct Outside<'a> {
     pub state: &'a StateDir,
-    pub members: &'a Members<'a>,
+    pub all_members: &'a Members<'a>,
     pub listed: &'a Listed,
     pub ties: &'a DataTies,
     pub circle: &'a Circle,
@@ -41,7 +40,7 @@ impl Outside<'_> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn tie(&self) -> Result<Option<OutsideTie>, Problem> {
-        let Members { engine, keys, .. } = self.members;
+        let Members { engine, keys, .. } = self.all_members;
         // Collect the containers that are not of this service. An orphan that renew has stopped,
         // because its compose service left git, does not count.
         let mut others = engine.lasting_containers()?;
@@ -83,13 +82,14 @@ impl Outside<'_> {
     /// The variables of the declared and the running version of a compose service. The containers
     /// are inspected because only they show the variables that the image sets.
     fn variables(&self, key: &ServiceKey) -> Result<BTreeSet<(String, String)>, Problem> {
-        let declared = self.members.definitions(key).filter_map(|it| it["environment"].as_object());
+        let declared =
+            self.all_members.definitions(key).filter_map(|it| it["environment"].as_object());
         let mut all = BTreeSet::new();
         for (name, value) in declared.flatten() {
             all.extend(value.as_str().map(|value| (name.clone(), value.to_owned())));
         }
-        for container in self.members.observation.containers_of(key) {
-            let seen = self.members.engine.inspect(&container.id)?;
+        for container in self.all_members.observation.containers_of(key) {
+            let seen = self.all_members.engine.inspect(&container.id)?;
             let pairs = seen.iter().flat_map(|it| &it.env.0).filter_map(|it| it.split_once('='));
             all.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
@@ -102,12 +102,12 @@ impl Outside<'_> {
         key: &ServiceKey,
         others: &[Container],
     ) -> Result<BTreeSet<String>, Problem> {
-        let own = || self.members.observation.containers_of(key).flat_map(|it| &it.networks);
+        let own = || self.all_members.observation.containers_of(key).flat_map(|it| &it.networks);
         let mut names = Vec::new();
         for other in others {
             if is_server(&other.compose_service, &other.image_ref)
                 && other.networks.iter().any(|network| own().any(|it| it.name == network.name))
-                && let Some(seen) = self.members.engine.inspect(&other.id)?
+                && let Some(seen) = self.all_members.engine.inspect(&other.id)?
             {
                 names.extend(seen.aliases.into_iter().chain([seen.name]));
                 names.extend(other.addresses().map(|it| it.to_string()));
@@ -118,13 +118,13 @@ impl Outside<'_> {
 
     /// Returns true if a database that a compose service names does not go back with the circle.
     fn is_outside(&self, key: &ServiceKey, host: &Host) -> bool {
-        let mut own = self.members.keys.iter();
+        let mut own = self.all_members.keys.iter();
         match host {
             // `localhost` leads outside only through the network of the host or of another
             // container.
             Host::Local => {
                 let mut modes =
-                    self.members.definitions(key).filter_map(|it| it["network_mode"].as_str());
+                    self.all_members.definitions(key).filter_map(|it| it["network_mode"].as_str());
                 modes.any(|mode| match mode.strip_prefix("container:") {
                     Some(name) => self.is_outside(key, &Host::Named(name.to_lowercase())),
                     None => mode == "host",
@@ -138,20 +138,21 @@ impl Outside<'_> {
     /// Returns true if a restore cannot put a compose service out of step: it is a member of the
     /// circle, or has no data.
     fn keeps_in_step(&self, key: &ServiceKey) -> bool {
-        let mut containers = self.members.observation.containers_of(key);
+        let mut containers = self.all_members.observation.containers_of(key);
         self.circle.members.contains(key) || containers.all(|it| written_by(it).is_empty())
     }
 
     /// Returns true if `host` is a name, an alias or an address of the compose service `key`.
     fn is_called(&self, key: &ServiceKey, host: &str) -> bool {
-        let mut names = Vec::from_iter(self.members.host_names(key).iter().map(str::to_owned));
-        let definitions = self.members.keys.iter().flat_map(|it| self.members.definitions(it));
+        let mut names = Vec::from_iter(self.all_members.host_names(key).iter().map(str::to_owned));
+        let definitions =
+            self.all_members.keys.iter().flat_map(|it| self.all_members.definitions(it));
         let links = definitions.filter_map(|it| it["links"].as_array()).flatten();
         let links = links.filter_map(|link| link.as_str()?.split_once(':'));
         names.extend(links.filter(|(to, _)| *to == key.service).map(|(_, alias)| alias.to_owned()));
         // A name may have a network as its domain, as in `db.shop_default`.
         let mut domains = vec![String::new()];
-        for container in self.members.observation.containers_of(key) {
+        for container in self.all_members.observation.containers_of(key) {
             for network in &container.networks {
                 names.extend(
                     network.addresses.iter().chain(&network.chosen).map(ToString::to_string),
@@ -166,7 +167,8 @@ impl Outside<'_> {
     /// Returns true if the socket at `path` lies in a mount that is not part of the snapshot, and
     /// that no database of the circle shares.
     fn is_foreign_socket(&self, key: &ServiceKey, path: &Path) -> bool {
-        let mounts_of = |key| self.members.observation.containers_of(key).flat_map(|it| &it.mounts);
+        let mounts_of =
+            |key| self.all_members.observation.containers_of(key).flat_map(|it| &it.mounts);
         // `path` may lie in a mount, or be the folder into which the socket itself is mounted.
         let mut mounts = mounts_of(key).filter(|it| {
             let (target, path) = (without_var(Path::new(&it.destination)), without_var(path));

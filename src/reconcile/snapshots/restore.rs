@@ -25,9 +25,9 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
     let places: Vec<&Path> = copies.iter().map(|copy| copy.place.as_path()).collect();
     // If renew runs in a container, it must be able to write beside each folder.
     places.iter().copied().try_for_each(require_exchange)?;
-    // Fails if a folder that is not exchanged yet (`is_back`) can no longer be exchanged
-    // (`choice`), or if a running container can write the data and is not about to be `removed`.
-    let check = |removed: &dyn Fn(&_) -> bool| {
+    // Fails if a folder that is not exchanged yet can no longer be exchanged, or if a running
+    // container can write the data and is not about to be removed.
+    let check = |will_be_removed: &dyn Fn(&_) -> bool| {
         if let Some(lost) = copies.iter().find(|copy| !copy.is_back() && copy.choice().is_none()) {
             let why = format!("{} or {} is gone", lost.path.display(), lost.place.display());
             return Err(failed(
@@ -35,7 +35,7 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
                 format!("put it back, or give the restore up with `renew discard {service}`"),
             ));
         }
-        match Users::of(clients.engine()?, &places, removed)?.foreign_writer {
+        match Users::of(clients.engine()?, &places, will_be_removed)?.foreign_writer {
             Some(other) => Err(failed(
                 format!("the container {} can write it", other.name),
                 "stop that container".to_owned(),

@@ -141,8 +141,8 @@ impl Traffic {
         self.tables.get(id).into_iter().flat_map(|table| table.addresses.iter().copied())
     }
 
-    /// Returns true if `peers` lists every IPv4 address that `watched` has talked to, up to the
-    /// last poll.
+    /// Returns true if the table of a watched container has every IPv4 address that it has talked
+    /// to, up to the last poll.
     pub fn has_all_peers(&self, watched: &Inspected) -> bool {
         let is_whole = |table: &Table| Some(table.read_at) >= self.polled_at && !table.has_gap;
         self.tables.get(&watched.id).is_some_and(is_whole) && self.has_run_without_restart(watched)

@@ -57,8 +57,8 @@ pub fn new_containers<'o>(
     })
 }
 
-/// Returns true if users may have written through the new version. Once the snapshot, `taken` at
-/// that time, is older than `UNATTENDED_MAX`, any working container of the service counts.
+/// Returns true if users may have written through the new version. Once the snapshot is older than
+/// `UNATTENDED_MAX`, any working container of the service counts.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -67,7 +67,7 @@ pub fn has_served(
     stacks: &Stacks,
     record: &Record,
     observation: &Observation,
-    taken: DateTime<Utc>,
+    snapshot_at: DateTime<Utc>,
 ) -> Result<bool, Problem> {
     let now = clients.clock.now();
     for container in new_containers(record, observation) {
@@ -78,7 +78,7 @@ pub fn has_served(
             return Ok(true);
         }
     }
-    let is_recent = (taken..taken + UNATTENDED_MAX).contains(&now);
+    let is_recent = (snapshot_at..snapshot_at + UNATTENDED_MAX).contains(&now);
     Ok(!is_recent && observation.containers.iter().any(Container::is_working))
 }
 
@@ -105,16 +105,18 @@ fn checks(seen: &Inspected, last_run: Duration) -> Checks {
     let Some(check) = &seen.healthcheck else { return Checks::Unknown };
     let longest =
         seen.probes.iter().filter_map(|probe| (probe.end - probe.start).to_std().ok()).max();
-    // `failing_span` is the longest run that the start period and the present series of failures
-    // can fill. A longer run may have had a passed check that the engine has forgotten.
+    // A run that is longer than the start period and the present series of failures may have had a
+    // passed check that the engine has forgotten.
     let per_probe = check.interval + longest.unwrap_or_default() + PROBE_OVERHEAD;
-    let failing_span =
+    let longest_failing_run =
         check.start_period + per_probe.saturating_mul(seen.failed_probes.saturating_add(1));
     if seen.has_passed_probe {
         Checks::Passed
     } else if seen.probes.len() < PROBES_KEPT {
         Checks::AlwaysFailed
-    } else if seen.failed_probes == 0 || (check.start_period..=failing_span).contains(&last_run) {
+    } else if seen.failed_probes == 0
+        || (check.start_period..=longest_failing_run).contains(&last_run)
+    {
         // In the start period failures count only after a pass.
         Checks::FailedSinceStart
     } else {

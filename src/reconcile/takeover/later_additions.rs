@@ -38,12 +38,20 @@ pub fn staying(
     if record.hold.is_none() || record.order.is_none() || found.is_empty() {
         return Ok(found);
     }
-    // `record` has the earlier release already. `later` is the record from before the rollback.
-    let later = record.before_order(OrderStage::Open);
-    let joined = joined_by_others(cx, &later)?;
-    let in_git = declared_in_git(cx, stack)?;
+    // The record has the earlier release already.
+    let before_rollback = record.before_order(OrderStage::Open);
+    let joined_by_others = joined_by_others(cx, &before_rollback)?;
+    let declared_in_git = declared_in_git(cx, stack)?;
     let project = stack.project();
-    let step = StepBack { cx, earlier: record, later, desired, project, joined, in_git };
+    let step = StepBack {
+        cx,
+        earlier: record,
+        later: before_rollback,
+        desired,
+        project,
+        joined_by_others,
+        declared_in_git,
+    };
     let (mut leaving, mut staying): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|it| step.is_addition(it));
     // An addition that is only a new name is in neither list, so that nothing can make it stay.
@@ -103,10 +111,8 @@ struct StepBack<'a> {
     later: Record,
     desired: &'a Desired,
     project: &'a str,
-    /// See [`joined_by_others`].
-    joined: BTreeSet<String>,
-    /// See [`declared_in_git`].
-    in_git: Option<BTreeSet<String>>,
+    joined_by_others: BTreeSet<String>,
+    declared_in_git: Option<BTreeSet<String>>,
 }
 
 impl StepBack<'_> {
@@ -148,7 +154,7 @@ impl StepBack<'_> {
             Some("another that stays depends on it")
         } else if self.is_joined(found) {
             Some("another stack uses its namespace or its volumes")
-        } else if self.in_git.as_ref().is_some_and(|names| !names.contains(&found.name)) {
+        } else if self.declared_in_git.as_ref().is_some_and(|names| !names.contains(&found.name)) {
             Some("only a file of this host declares it")
         } else if added.is_some_and(|it| it.completed) {
             None
@@ -173,7 +179,9 @@ impl StepBack<'_> {
 
     fn is_joined(&self, found: &Unrecorded) -> bool {
         found.containers.iter().any(|own| {
-            self.joined.iter().any(|parent| own.name == *parent || own.id.0.starts_with(parent))
+            self.joined_by_others
+                .iter()
+                .any(|parent| own.name == *parent || own.id.0.starts_with(parent))
         })
     }
 

@@ -31,18 +31,19 @@ pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
 /// The keys in which containers differ from a definition of an `origin`, as far as the engine shows
 /// that.
 pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unrecorded) -> String {
-    // Compare the variables, ports, configs and secrets first. The full settings (`shown`) are
-    // compared only if these agree, and if they were read at all.
+    // Compare the variables, ports, configs and secrets first. The full settings are compared only
+    // if these agree, and if they were read at all.
     let mut visible = visible_difference(&definition["service"], &unrecorded.first);
     visible.extend(origin.other_files(unrecorded));
-    let Some(shown) = unrecorded.shown.as_ref().filter(|_| visible.is_empty()) else {
+    let Some(full_settings) = unrecorded.full_settings.as_ref().filter(|_| visible.is_empty())
+    else {
         return Vec::from_iter(visible).join(", ");
     };
     // Compose by hand mounts the encrypted files instead of their plain text, which does not count
     // as a difference.
     let mut definition = definition.clone();
     opened::take_from_mounts(&mut definition, unrecorded.mounts());
-    let mut keys = likeness::differences(&definition, shown);
+    let mut keys = likeness::differences(&definition, full_settings);
     if !opened::are_mounted(&definition, unrecorded.mounts()) {
         keys.remove("volumes");
     }
@@ -50,12 +51,21 @@ pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unreco
 }
 
 /// Describes the origin of containers from their labels, as a phrase that follows "made", such as
-/// "from compose.yml and extra.yml (differs in ports)". `keys` names the differences.
-pub fn describe_origin(target: &Origin, unrecorded: &Unrecorded, keys: &str, top: &Path) -> String {
+/// "from compose.yml and extra.yml (differs in ports)".
+pub fn describe_origin(
+    target: &Origin,
+    unrecorded: &Unrecorded,
+    differing_keys: &str,
+    top: &Path,
+) -> String {
     let Origin { stack, declared, .. } = target;
     let files = unrecorded.containers.iter().find_map(|c| c.config_files.as_deref());
     let files = files.filter(|files| *files != stack.files_label(top));
-    let differs = if keys.is_empty() { String::new() } else { format!(" (differs in {keys})") };
+    let differs = if differing_keys.is_empty() {
+        String::new()
+    } else {
+        format!(" (differs in {differing_keys})")
+    };
     let Some(files) = files else { return format!("from another definition{differs}") };
     let mut names = Vec::new();
     for path in files.split(',').map(Path::new) {

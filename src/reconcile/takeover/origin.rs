@@ -41,7 +41,7 @@ pub struct Unrecorded {
     pub joins: Vec<Join>,
     /// All settings of the first container. They are read only if the version of compose is the
     /// sole reason why its hash cannot be compared.
-    pub shown: Option<Shown>,
+    pub full_settings: Option<Shown>,
 }
 
 impl Unrecorded {

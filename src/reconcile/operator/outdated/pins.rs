@@ -86,7 +86,7 @@ fn unknown(service: &Service) -> TagEntry {
     }
 }
 
-/// Returns the reason if an `image` is not comparable.
+/// Fails with the reason why an image cannot be compared.
 fn pin_of(image: &str, stack: &Stack, declared: &Value) -> Result<Pin, &'static str> {
     if declared["pull_policy"] == "never" {
         return Err("it is never pulled");

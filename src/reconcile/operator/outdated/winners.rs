@@ -45,8 +45,7 @@ pub struct Inquiry<'c> {
 
 struct Winner<'p> {
     tag: &'p str,
-    /// The reason why it is unconfirmed.
-    doubt: Option<String>,
+    why_unconfirmed: Option<String>,
     releases: Option<String>,
 }
 
@@ -98,7 +97,7 @@ impl<'c> Inquiry<'c> {
         entry.state = TagState::Outdated;
         entry.newest = Some(newest.tag.to_owned());
         entry.newest_same_major = within.as_ref().map(|it| it.tag.to_owned());
-        entry.reason = beyond.iter().chain(&within).find_map(|it| it.doubt.clone());
+        entry.reason = beyond.iter().chain(&within).find_map(|it| it.why_unconfirmed.clone());
         entry.unconfirmed = entry.reason.is_some();
         entry.releases = newest.releases.clone().or_else(|| self.local(&pin.image)?.releases);
     }
@@ -107,11 +106,15 @@ impl<'c> Inquiry<'c> {
         candidates.newest_first().find_map(|tag| {
             let seen = match self.look_at(&pin.image.with_tag(tag), pin) {
                 Ok(seen) => Some(seen).filter(|it| it.exists)?,
-                Err(why) => return Some(Winner { tag, doubt: Some(why), releases: None }),
+                Err(why) => {
+                    return Some(Winner { tag, why_unconfirmed: Some(why), releases: None });
+                }
             };
             match self.is_stale(&seen, pin) {
                 Ok(true) => None,
-                result => Some(Winner { tag, doubt: result.err(), releases: seen.releases }),
+                result => {
+                    Some(Winner { tag, why_unconfirmed: result.err(), releases: seen.releases })
+                }
             }
         })
     }

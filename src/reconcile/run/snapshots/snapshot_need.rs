@@ -186,7 +186,8 @@ pub fn outside_tie(
     // A circle that was made from the record has only the data that was copied, so it is widened to
     // all data of its members.
     let circle = &ties.circle(&circle.members);
-    Outside { state: &scope.cx.state, members: &plan.members(scope)?, listed, ties, circle }.tie()
+    Outside { state: &scope.cx.state, all_members: &plan.members(scope)?, listed, ties, circle }
+        .tie()
 }
 
 impl SnapshotPlan {
