@@ -37,7 +37,7 @@ use std::collections::BTreeMap;
 use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
 use crate::docker::compose::Scope;
 use crate::maps::IntoMap;
-use crate::reconcile::preflight::handover_sequence::in_turn;
+use crate::reconcile::preflight::handover_sequence::with_handover_order;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::wait::{Halt, Resumable};
@@ -119,9 +119,8 @@ impl Apply<'_> {
     }
 
     /// Returns true if one of two stacks may begin while the other is being verified: they are
-    /// unrelated, and neither stops a running container. That is never so in a rollback
-    /// (`Backward`), or if a compose service takes a port, a name, an address or data from another
-    /// (`turns`).
+    /// unrelated, and neither stops a running container. That is never so in a rollback, or if the
+    /// plan has a handover.
     fn may_overlap(&self, stacks: [usize; 2], actions: &[Action], ties: &Ties) -> bool {
         let [Some(one), Some(other)] = stacks.map(|index| self.desired.stacks.get(index)) else {
             return false;
@@ -129,7 +128,7 @@ impl Apply<'_> {
         let mut own =
             actions.iter().filter(|a| [&one.project, &other.project].contains(&&a.project));
         self.sequence == Sequence::Forward
-            && self.turns.is_empty()
+            && self.handovers.is_empty()
             && one.project != other.project
             && !needs(one, other, ties)
             && !needs(other, one, ties)
@@ -152,7 +151,7 @@ impl Apply<'_> {
             }
         }
         let depends_on = sequence::dependencies(stack.model(), services, &acting);
-        let in_turn = in_turn(&depends_on, self.turns, stack.project());
+        let change_order = with_handover_order(&depends_on, self.handovers, stack.project());
         let scope = Scope::default();
         Some(StackWork {
             apply: self,
@@ -162,7 +161,7 @@ impl Apply<'_> {
             services,
             acting,
             depends_on,
-            in_turn,
+            change_order,
             ties,
             actions,
         })

@@ -118,8 +118,8 @@ impl Preflight<'_> {
     /// When the engine does not answer.
     pub fn providers(&self) -> Result<Vec<(String, bool)>, Problem> {
         let mut providers = Vec::new();
-        // Other services are known only if `among` has supplied the pass.
-        let Some((cx, own)) = self.among else { return Ok(providers) };
+        // Other services are known only in a pass.
+        let Some((cx, own)) = self.in_pass else { return Ok(providers) };
         for candidate in self.candidates() {
             for resource in self.missing_resources(&candidate)? {
                 providers.extend(cx.provider(own, &resource));

@@ -22,9 +22,9 @@
 pub mod coverage;
 pub mod failure;
 mod idleness;
-mod inquiry;
 mod listing;
 pub mod meter;
+mod neighbour_polls;
 pub mod neighbours;
 pub mod ports;
 pub mod readiness;
@@ -224,8 +224,7 @@ impl Inspector {
         period: Period,
     ) -> Result<Option<Verdict>, Problem> {
         let name = &subject.setting.key.service;
-        // `is_none` means that it is declared with zero replicas, and so needs no container.
-        if subject.containers.is_empty() && !subject.is_none {
+        if subject.containers.is_empty() && !subject.has_zero_replicas {
             let message = format!("{name} has no container after the change");
             return Ok(Some(bad(
                 Cause::NotCreated,
@@ -275,10 +274,9 @@ impl Inspector {
         let began = track.start_of_judged_run(seen);
         let polled = clients.clock.now();
         let (sign, time) = track.poll(clients, subject, seen)?;
-        // Step 2: look for an excuse. `inquiry` remembers the earlier polls of the neighbours, and
-        // says when the next is due.
+        // Step 2: look for an excuse.
         let asked = clients.clock.monotonic();
-        let is_due = track.inquiry.is_due(asked);
+        let is_due = track.neighbour_polls.is_due(asked);
         // A container that waits for its restart (`BackingOff`) is not judged in two cases. One is
         // that it has time left and few restarts, since the engine's first delays are too short to
         // be worth a start by renew. The other is that no poll of the neighbours is due.
@@ -288,19 +286,19 @@ impl Inspector {
         }
         // While a neighbour is down or not ready, the neighbours are polled between the crashes
         // too, so that renew learns at once when they have come up.
-        let awaits =
-            is_due && track.inquiry.is_open() && !matches!(sign, Sign::Well | Sign::Stopped);
-        let earlier = Some(&mut track.inquiry.recollection);
+        let awaits = is_due
+            && track.neighbour_polls.has_unready()
+            && !matches!(sign, Sign::Well | Sign::Stopped);
+        let earlier = Some(&mut track.neighbour_polls.readiness);
         let neighbours = (awaits || sign.may_be_excused(time))
             .then(|| Neighbours::recalling(clients, seen, &subject.setting, earlier));
         let neighbours = neighbours.transpose()?;
         let now = clients.clock.now();
         let found = neighbours.as_ref().map(|it| track.excuse(it, sign, began..polled, asked, now));
-        // `by` names the neighbour that gives the excuse. The match below only notes, for the
-        // progress display, what the container waits for.
-        let (excuse, by) = found.unwrap_or_default();
+        // The match below only notes, for the progress display, what the container waits for.
+        let (excuse, excused_by) = found.unwrap_or_default();
         match sign {
-            _ if neighbours.is_some() => track.awaited = by.map(str::to_owned),
+            _ if neighbours.is_some() => track.awaited = excused_by.map(str::to_owned),
             Sign::NotListening(port) => track.awaited = Some(format!("port {port}")),
             Sign::Starting | Sign::NotYetHealthy if seen.restart_count == 0 => {
                 let what = if seen.health.is_some() { "its health check" } else { "its end" };
@@ -314,7 +312,10 @@ impl Inspector {
             (Ruling::Good, _) => Some(Verdict::Good),
             (Ruling::Wait, _) => None,
             (Ruling::Forgive, _) => {
-                log::debug!("{name} restarted while {} is not ready", by.unwrap_or_default());
+                log::debug!(
+                    "{name} restarted while {} is not ready",
+                    excused_by.unwrap_or_default()
+                );
                 track.forgive();
                 None
             }
@@ -324,15 +325,16 @@ impl Inspector {
             }
             (Ruling::Leave, Sign::Starting) => Some(Verdict::Starting),
             (Ruling::Leave, Sign::Stopped) if period == Period::Soak => Some(Verdict::Starting),
-            (Ruling::Leave, _) => {
-                Some(Verdict::Undecided(format!("{} was stopped on purpose", by.unwrap_or(name))))
-            }
+            (Ruling::Leave, _) => Some(Verdict::Undecided(format!(
+                "{} was stopped on purpose",
+                excused_by.unwrap_or(name)
+            ))),
             (Ruling::Fail, _) => {
                 let mut problem = failure::describe(clients, subject, seen, sign);
-                if let (Some(by), Cause::Restarting) = (by, &problem.cause) {
+                if let (Some(excused_by), Cause::Restarting) = (excused_by, &problem.cause) {
                     problem
                         .message
-                        .push_str(&format!("; if it waits for {by}, raise verify.timeout"));
+                        .push_str(&format!("; if it waits for {excused_by}, raise verify.timeout"));
                 }
                 Some(Verdict::Bad(problem))
             }

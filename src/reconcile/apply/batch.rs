@@ -44,7 +44,7 @@ pub(super) fn create<'n>(
     let units = units(work, wanted.keys().copied());
     // If one compose service takes over something from another, such as a port, the two go in
     // separate rounds.
-    for round in rounds(units, work.apply.turns, work.stack.project()) {
+    for round in rounds(units, work.apply.handovers, work.stack.project()) {
         let mut batches: BTreeMap<_, Vec<Unit<'n>>> = BTreeMap::new();
         for unit in round {
             // Only units that need the same flags of compose can share a call.

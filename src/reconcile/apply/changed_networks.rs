@@ -9,31 +9,34 @@
 use serde_json::{Value, json};
 
 use super::work::{Apply, StackWork};
-use crate::decide::plan::{Action, Desired, DesiredStack, changed_topology};
+use crate::decide::plan::{Action, Danger, Desired, DesiredStack, changed_topology};
 use crate::decide::waves::waves;
 use crate::docker::engine::NetworkInspected;
 use crate::problem::Problem;
 use crate::reconcile::preflight::Preflight;
 use crate::reconcile::preflight::changed_networks::{
-    ChangedNetwork, Leaving, Renewal, examine, find, is_in, leaving, stranded,
+    ChangedNetwork, Leaving, Recreation, blocked_by_fixed_address, examine, find_changed, is_in,
+    leaving_containers,
 };
 use crate::stacks::stack::Stack;
 use crate::state::Record;
 
-/// The kind of change that a run makes.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Way {
+pub enum ChangeKind {
     /// The run follows git, except where a compose service gets the definition of its release.
     Ordinary,
-    /// The run is part of a rollback. That includes a return to the new version after the old one
-    /// has failed too.
-    Back,
+    /// This includes a return to the new version after the old one has failed too.
+    Rollback,
 }
 
 /// Returns true if the networks or volumes of a project are about to change.
-pub fn changes(desired: &Desired, record: &Record, project: &str) -> bool {
-    let mut stacks = desired.stacks.iter().filter(|stack| stack.project == project);
-    stacks.any(|stack| !changed_topology(stack, &record.memory()).is_empty())
+pub fn changes_topology(desired: &Desired, record: &Record, project: &str) -> bool {
+    for stack in &desired.stacks {
+        if stack.project == project && !changed_topology(stack, &record.memory()).is_empty() {
+            return true;
+        }
+    }
+    false
 }
 
 impl Apply<'_> {
@@ -43,76 +46,91 @@ impl Apply<'_> {
     /// # Errors
     /// When a network has become impossible to recreate since the checks (then nothing was
     /// stopped), or the engine refuses.
-    pub fn release(
+    pub fn remove_changed_networks(
         &self,
         stack: &Stack,
         desired: &DesiredStack,
-        todo: &[Action],
-        way: Way,
+        actions: &[Action],
+        kind: ChangeKind,
         record: &Record,
     ) -> Result<Vec<ChangedNetwork>, Problem> {
-        let preflight =
-            Preflight::new(self.clients, self.stacks, self.observation, todo, &self.top);
-        // These networks differ from the observed record, which counts unverified changes as
-        // deployed. `record` does not count those, so `examine` may find more.
-        let still_changed = find(desired, &self.observation.record);
-        let mut changed = Vec::new();
+        let preflight = Preflight::new(
+            self.clients,
+            self.stacks,
+            self.observation,
+            actions,
+            &self.worktree_root,
+        );
+        let (mut changed, mut to_remove) = (Vec::new(), Vec::new());
         for mut network in examine(&preflight, stack, desired, record)? {
-            // `members` are the compose services in the network that get new containers. `danger`
-            // is the refusal that `renew accept` lifts, and its `topology` is the key of the
-            // network.
-            let ChangedNetwork { danger, members, goes_back, renewal } = &mut network;
-            *goes_back |= way == Way::Back && !members.is_empty();
-            // An unverified change has brought this definition already, so no refusal is left to
-            // accept.
-            let is_settled = still_changed.iter().all(|(it, _)| it.topology != danger.topology);
-            let is_accepted = self.observation.record.accepted.contains(&danger.fingerprint);
-            match renewal {
-                // Nobody has agreed to this change from git, so the network stays.
-                _ if !(is_settled || *goes_back || is_accepted) => continue,
-                // It cannot be recreated, but no new container needs it.
-                Renewal::Impossible(..) if members.is_empty() => continue,
-                Renewal::Impossible(_, problem) if !*goes_back => return Err(problem.clone()),
+            let is_needed = !network.services_to_create.is_empty();
+            if kind == ChangeKind::Rollback && is_needed {
+                network.returns_to_release = true;
+            }
+            // Nobody has agreed to this change from git, so the network stays.
+            if !network.returns_to_release && self.awaits_acceptance(desired, &network.refusal) {
+                continue;
+            }
+            match &network.recreation {
+                Recreation::WithoutRemoval => {}
+                Recreation::AfterRemoval(existing) => to_remove.push(existing.clone()),
+                Recreation::Impossible(..) if !is_needed => continue,
+                Recreation::Impossible(_, problem) if !network.returns_to_release => {
+                    return Err(problem.clone());
+                }
                 // A rollback makes do with the network as it is, unless a container needs a fixed
                 // address outside its subnets.
-                Renewal::Impossible(staying, why) => {
-                    stranded(&preflight, staying, why).into_values().next().map_or(Ok(()), Err)?;
+                Recreation::Impossible(existing, problem) => {
+                    let mut blocked = blocked_by_fixed_address(&preflight, existing, problem);
+                    if let Some((_, obstacle)) = blocked.pop_first() {
+                        return Err(obstacle);
+                    }
                 }
-                // Compose can create the network, at once or after the old one is removed below.
-                Renewal::Free | Renewal::Removal(_) => {}
             }
             changed.push(network);
         }
-        let removed = changed.iter().filter_map(|it| match &it.renewal {
-            Renewal::Removal(network) => Some(network),
-            Renewal::Free | Renewal::Impossible(..) => None,
-        });
-        let leaving = leaving(&preflight, stack, desired);
-        self.remove_networks(stack, &Vec::from_iter(removed), &leaving)?;
+        self.stop_attached(stack, &to_remove, &leaving_containers(&preflight, stack, desired))?;
+        self.remove_networks(&to_remove)?;
         Ok(changed)
     }
 
-    /// Removes the `networks`. Their containers are stopped, dependents first, but are kept,
+    /// Returns true if the change of a network still needs `renew accept`.
+    ///
+    /// It does not if an unverified change has brought the new definition already. Only the
+    /// observed record shows that, since it counts unverified changes as deployed.
+    fn awaits_acceptance(&self, desired: &DesiredStack, refusal: &Danger) -> bool {
+        let observed_record = &self.observation.record;
+        let still_changed = find_changed(desired, observed_record);
+        still_changed.iter().any(|(other, _)| other.topology == refusal.topology)
+            && !observed_record.accepted.contains(&refusal.fingerprint)
+    }
+
+    /// Stops the `leaving` containers in the `networks`, dependents first. They are not removed,
     /// because their replacements take over the anonymous volumes.
-    fn remove_networks(
+    fn stop_attached(
         &self,
         stack: &Stack,
-        networks: &[&NetworkInspected],
+        networks: &[NetworkInspected],
         leaving: &Leaving<'_>,
     ) -> Result<(), Problem> {
         let names = leaving.keys().map(|name| (*name).to_owned()).collect();
-        let order = waves(&names, &stack.model().depends_on());
-        for name in order.iter().rev().flatten() {
+        let start_order = waves(&names, &stack.model().depends_on());
+        for name in start_order.iter().rev().flatten() {
+            let Some(containers) = leaving.get(name.as_str()) else { continue };
             let grace = stack.model().longest_stop(&[name]);
-            for container in leaving.get(name.as_str()).into_iter().flatten() {
+            for container in containers {
                 if networks.iter().any(|network| is_in(container, network)) {
                     self.clients.own_stops.borrow_mut().insert(container.id.0.clone());
                     self.clients.engine()?.stop(&container.id, grace)?;
                 }
             }
         }
+        Ok(())
+    }
+
+    fn remove_networks(&self, networks: &[NetworkInspected]) -> Result<(), Problem> {
+        let service = self.service.name.as_str();
         for network in networks {
-            let service = self.service.name.as_str();
             log::info!("{service}: removing network {} to recreate it", network.name);
             self.clients.engine()?.remove_network(&network.id)?;
         }
@@ -125,15 +143,17 @@ impl Apply<'_> {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn shield(work: &StackWork<'_>, model: &mut Value) -> Result<(), Problem> {
+pub(super) fn declare_external(work: &StackWork<'_>, model: &mut Value) -> Result<(), Problem> {
     let Apply { clients, desired, observation, .. } = *work.apply;
-    for (_, real) in find(&desired.stacks[work.index], &observation.record) {
-        let networks = model.get_mut("networks").and_then(Value::as_object_mut);
-        for (key, network) in networks.into_iter().flatten() {
-            if work.stack.model().real_name("networks", key) == *real
-                && clients.engine()?.network(real)?.is_some()
+    let Some(networks) = model.get_mut("networks").and_then(Value::as_object_mut) else {
+        return Ok(());
+    };
+    for (_, engine_name) in find_changed(&desired.stacks[work.index], &observation.record) {
+        for (key, definition) in networks.iter_mut() {
+            if work.stack.model().real_name("networks", key) == *engine_name
+                && clients.engine()?.network(engine_name)?.is_some()
             {
-                *network = json!({ "name": real.replace('$', "$$"), "external": true });
+                *definition = json!({ "name": engine_name.replace('$', "$$"), "external": true });
             }
         }
     }

@@ -23,7 +23,7 @@ use crate::problem::foreign::compose::error_summary;
 use crate::problem::foreign::engine::taken_name;
 use crate::problem::foreign::hints::diagnose;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::handover_sequence::Turn;
+use crate::reconcile::preflight::handover_sequence::InnerHandover;
 use crate::reconcile::preflight::{Claim, claimed};
 use crate::secrets;
 use crate::sys::exec::Done;
@@ -97,8 +97,7 @@ pub(super) fn up(
     scope: &Scope,
     existing: Existing,
 ) -> Result<String, Problem> {
-    // This is the file that notes the running compose, not the record of the service.
-    let record = work.apply.state.running(work.apply.service.name.as_str());
+    let running_file = work.apply.state.running(work.apply.service.name.as_str());
     let deadline = work.apply.service.timeouts.up + work.stack.model().longest_stop(names);
     let waits = (work.apply.clients.clock, &work.apply.clients.cancel);
     let _lock = match work.apply.state.lock_project(work.stack.project(), deadline, waits) {
@@ -114,15 +113,14 @@ pub(super) fn up(
     // networks.
     let view = open_view(work.apply.clients, hidden(work)?, deadline)?;
     let scope = &Scope { view_host: view.as_ref().map(|view| view.host.clone()), ..scope.clone() };
-    let (began, mut before) = (work.apply.clients.clock.now(), None);
+    let (began, mut before_first_try) = (work.apply.clients.clock.now(), None);
     // Each try comes with the pause that follows if it fails. The last try has none.
     for pause in RETRY_PAUSES.iter().map(Some).chain([None]) {
         let found = leftovers::sweep(work.apply.clients, work.stack.project())?;
-        // Keep the containers as they were before the first try.
-        let before = before.get_or_insert(found);
+        let before_first_try = before_first_try.get_or_insert(found);
         make_room(work, names)?;
         let is_first = pause == RETRY_PAUSES.first();
-        let up = Up { scope, services: names, existing, deadline, record: &record };
+        let up = Up { scope, services: names, existing, deadline, record: &running_file };
         let done = match from_worktree::up(work, &up) {
             Err(problem) if problem.cause == Cause::Killed && is_first => {
                 log::info!("{}; trying once more", problem.message);
@@ -132,8 +130,8 @@ pub(super) fn up(
             // stopped start again, and the kill is returned as its complaint.
             Err(problem) if problem.cause == Cause::Killed => {
                 leftovers::sweep(work.apply.clients, work.stack.project())?;
-                before.retain(|old| names.contains(&old.compose_service.as_str()));
-                start_again(work, before, began)?;
+                before_first_try.retain(|old| names.contains(&old.compose_service.as_str()));
+                start_again(work, before_first_try, began)?;
                 return Ok(problem.into_parts().message);
             }
             done => done?,
@@ -261,15 +259,15 @@ fn stop_first(work: &StackWork<'_>, names: &[&str]) {
     }
 }
 
-/// Stops each container (a giver) that still has a port, a name, an address or data that one of
-/// `names` (the taker) needs. A giver is normally replaced before its taker, but comes later in
-/// this run if the two swap, or if it depends on the taker. A giver frees its name by taking the
-/// temporary name that compose uses during a recreate.
-fn make_room(work: &StackWork<'_>, names: &[&str]) -> Result<(), Problem> {
+/// Stops each container (a giver) that still has a port, a name, an address or data that one of the
+/// `takers` needs. A giver is normally replaced before its taker, but comes later in this run if
+/// the two swap, or if it depends on the taker. A giver frees its name by taking the temporary name
+/// that compose uses during a recreate.
+fn make_room(work: &StackWork<'_>, takers: &[&str]) -> Result<(), Problem> {
     let engine = work.apply.clients.engine()?;
     let model = work.stack.model();
-    for Turn { taker, giver, .. } in work.apply.turns {
-        let is_named = taker.project == work.stack.project() && names.contains(&&*taker.service);
+    for InnerHandover { taker, giver, .. } in work.apply.handovers {
+        let is_named = taker.project == work.stack.project() && takers.contains(&&*taker.service);
         if !is_named {
             continue;
         }
@@ -319,21 +317,21 @@ pub(super) fn check_result(
     check_containers(work, name, has_old, replicas, containers)
 }
 
-/// Checks that none of the `containers` is old, that there are `replicas` of them, and that each
-/// is in its networks.
+/// Checks that none of the `containers` is old, that no replica is missing, and that each is in its
+/// networks.
 pub(super) fn check_containers(
     work: &StackWork<'_>,
     name: &str,
     has_old: bool,
-    replicas: usize,
+    n_replicas: usize,
     containers: &[&Container],
 ) -> Option<Problem> {
     if has_old {
         let message = format!("{name} still has its old container");
         return Some(Problem::engine(Cause::NotReplaced, message, "look at the log of this run"));
     }
-    if containers.len() < replicas {
-        let message = format!("{name} has {} of {replicas} containers", containers.len());
+    if containers.len() < n_replicas {
+        let message = format!("{name} has {} of {n_replicas} containers", containers.len());
         return Some(Problem::engine(Cause::NotCreated, message, "look at the log of this run"));
     }
     containers.iter().find_map(|container| outside_a_network(work, name, container))

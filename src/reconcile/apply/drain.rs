@@ -25,8 +25,8 @@ pub(super) struct Draining {
     pending: Vec<(Container, Awaited)>,
     /// The monotonic time at which the commands began.
     began: Duration,
-    /// The monotonic time at which `drain` is over, once no container is pending.
-    ends: Option<Duration>,
+    /// A monotonic time, which is set once no container is pending.
+    ends_at: Option<Duration>,
 }
 
 /// The next sign that a container is drained.
@@ -50,7 +50,7 @@ impl Draining {
             }
         }
         let began = apply.clients.clock.monotonic();
-        Draining { pending, began, ends: running.is_empty().then_some(began) }
+        Draining { pending, began, ends_at: running.is_empty().then_some(began) }
     }
 
     /// Looks at the containers, and returns true once they may stop.
@@ -68,7 +68,8 @@ impl Draining {
             false
         });
         // The time in `drain` begins at the first call that finds no container pending.
-        self.pending.is_empty() && now >= *self.ends.get_or_insert(now.saturating_add(drain.time))
+        self.pending.is_empty()
+            && now >= *self.ends_at.get_or_insert(now.saturating_add(drain.time))
     }
 }
 

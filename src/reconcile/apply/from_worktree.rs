@@ -58,7 +58,7 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
     // Adjust the planned model to the host. Compose must not recreate a changed network by itself,
     // and must use the planned images even if their tags have moved.
     let mut model = model_for(work.apply.clients, stack, names)?;
-    changed_networks::shield(work, &mut model)?;
+    changed_networks::declare_external(work, &mut model)?;
     for &name in names {
         if let Some(id) = id_unless_named(work, name)? {
             model["services"][name]["image"] = id.into();
@@ -163,8 +163,8 @@ fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
             )
         })?;
     }
-    let directory = stack.folder(&work.apply.top);
-    let directory = if directory.is_dir() { directory } else { work.apply.top.clone() };
+    let directory = stack.folder(&work.apply.worktree_root);
+    let directory = if directory.is_dir() { directory } else { work.apply.worktree_root.clone() };
     Ok(Scope {
         project: Some(stack.project().to_owned()),
         directory,
@@ -180,8 +180,8 @@ fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
 
 /// Returns the stack's files in the working tree, if they may be used and match the plan.
 fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Scope> {
-    let directory = stack.folder(&apply.top);
-    let files = stack.files(&apply.top);
+    let directory = stack.folder(&apply.worktree_root);
+    let files = stack.files(&apply.worktree_root);
     let all_exist = files.iter().all(|file| file.is_file());
     // The tree is `Barred` if commits must be signed and its files may have unsigned content. `env`
     // is the secret env file beside the repository.
@@ -203,7 +203,7 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
         return None;
     }
     let env_files = env_files(
-        stack.spec.variables_in(&apply.top),
+        stack.spec.variables_in(&apply.worktree_root),
         &directory,
         apply.stacks.env.path().map(PathBuf::from),
     );
@@ -230,13 +230,13 @@ fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
         && apply.stacks.target_problem.is_none()
         && stack.recorded.is_empty()
         && !stack.resolved.is_redirected
-        && untracked_unchanged(stack, &apply.top)
+        && untracked_unchanged(stack, &apply.worktree_root)
 }
 
 /// Returns true if no untracked input of the model was written since compose read it.
-fn untracked_unchanged(stack: &Stack, top: &Path) -> bool {
+fn untracked_unchanged(stack: &Stack, worktree_root: &Path) -> bool {
     stack.resolved.untracked.iter().all(|(path, stamp)| {
-        let relative = path.strip_prefix(top).ok().and_then(Path::to_str);
+        let relative = path.strip_prefix(worktree_root).ok().and_then(Path::to_str);
         let is_tracked = relative.is_some_and(|path| stack.resolved.tracked.contains_key(path));
         is_tracked || Stamp::of(path) == *stamp
     })
@@ -246,13 +246,12 @@ fn untracked_unchanged(stack: &Stack, top: &Path) -> bool {
 /// input before compose reads it again. The files are hashed on disk, because git can overlook an
 /// edit.
 fn is_untouched(apply: &Apply<'_>, stack: &Stack) -> bool {
-    // `named` has the paths in git that the compose files name. A model that an older renew has
-    // cached lacks that list.
-    let Some(named) = &stack.resolved.named else { return false };
-    let read = named.iter().chain(&stack.resolved.tracked);
+    // A model that an older renew has cached lacks this list.
+    let Some(paths_in_compose_files) = &stack.resolved.named else { return false };
+    let read = paths_in_compose_files.iter().chain(&stack.resolved.tracked);
     let read: BTreeMap<&str, &str> =
         read.map(|(path, oid)| (path.as_str(), oid.as_str())).into_map();
-    let tracked = read.keys().map(|path| apply.top.join(path));
+    let tracked = read.keys().map(|path| apply.worktree_root.join(path));
     let untracked = stack.resolved.untracked.iter().map(|(path, _)| path.clone());
     let inputs: Vec<PathBuf> = tracked.chain(untracked).map(|path| real(&path)).collect();
     let mut writable_paths: Vec<PathBuf> =
@@ -299,7 +298,9 @@ fn read_model(apply: &Apply<'_>, scope: &Scope) -> Result<Value, Problem> {
 pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let stack = work.stack;
     // Other files than those of the working tree are the written model, which needs no check.
-    if up.scope.files != stack.files(&work.apply.top) || still_matches_plan(work.apply, stack, up) {
+    if up.scope.files != stack.files(&work.apply.worktree_root)
+        || still_matches_plan(work.apply, stack, up)
+    {
         return up_by_hand(work, up);
     }
     log::debug!("the files of {} in the working tree may differ from the plan", stack.project());
@@ -313,7 +314,7 @@ pub(super) fn up(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
 fn still_matches_plan(apply: &Apply<'_>, stack: &Stack, up: &Up<'_>) -> bool {
     apply.stacks.env.is_unchanged()
         && is_untouched(apply, stack)
-        && (untracked_unchanged(stack, &apply.top)
+        && (untracked_unchanged(stack, &apply.worktree_root)
             || reads_as_planned(apply, up.scope, stack, up.services))
 }
 

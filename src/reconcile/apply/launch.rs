@@ -204,16 +204,16 @@ impl Launcher<'_> {
         pre_start: PreStart<'_>,
     ) -> Result<Option<String>, Problem> {
         let engine = self.clients.engine()?;
-        // The rules say what is hidden from compose. The model has only this compose service, so it
-        // refers to the others (the neighbours) by the names of their containers.
-        let mut rules = ViewRules::default();
-        let mut neighbours = hooks::ContainerNames::new();
+        // The model has only this compose service, so it refers to the others by the names of their
+        // containers.
+        let mut view_rules = ViewRules::default();
+        let mut other_services = hooks::ContainerNames::new();
         for other in engine.containers_with_outgoing(&key.project)? {
             if !other.belongs_to(key) {
-                neighbours.entry(other.compose_service).or_insert(other.name);
+                other_services.entry(other.compose_service).or_insert(other.name);
             } else if other.id != container.id {
                 // Compose would launch the other replicas too.
-                rules.containers.insert(other.id);
+                view_rules.containers.insert(other.id);
             }
         }
         let mut deadline = self.service.timeouts.up;
@@ -221,8 +221,10 @@ impl Launcher<'_> {
             PreStart::Skips => &[],
             PreStart::Creates(declared, hook) => {
                 // Compose would first try to remove the hooks that it finds.
-                rules.containers.extend(engine.hooks(&key.project)?.into_iter().map(|it| it.id));
-                rules.hook = Some(hook);
+                view_rules
+                    .containers
+                    .extend(engine.hooks(&key.project)?.into_iter().map(|it| it.id));
+                view_rules.hook = Some(hook);
                 std::slice::from_ref(declared)
             }
             PreStart::Runs(declared) => {
@@ -231,13 +233,13 @@ impl Launcher<'_> {
             }
         };
         let image = container.image_id.as_str();
-        let model = hooks::model_of_one(&key.service, definition, declared, image, &neighbours);
+        let model = hooks::model_of_one(&key.service, definition, declared, image, &other_services);
         let (model, variables) = variables::as_compose_file(&model);
         let timeout = match launch {
             Launch::Start | Launch::Up => deadline,
             Launch::Restart(grace) => deadline + grace,
         };
-        let view = open_view(self.clients, rules, timeout)?;
+        let view = open_view(self.clients, view_rules, timeout)?;
         let scope = Scope {
             project: Some(key.project.clone()),
             // The paths of a resolved model are absolute.

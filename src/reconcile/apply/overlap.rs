@@ -50,10 +50,15 @@ enum Phase {
 }
 
 impl Overlap {
-    /// Finds the overlap of a compose service among `all` containers of its project.
-    pub fn find(work: &StackWork<'_>, name: &str, all: &[Container]) -> Option<Overlap> {
-        let own = all.iter().filter(|container| container.compose_service == name);
-        let (old, new): (Vec<_>, Vec<_>) = own.cloned().partition(|it| is_outgoing(it, all));
+    /// Finds the overlap of a compose service among the containers of its project.
+    pub fn find(
+        work: &StackWork<'_>,
+        name: &str,
+        project_containers: &[Container],
+    ) -> Option<Overlap> {
+        let own = project_containers.iter().filter(|container| container.compose_service == name);
+        let (old, new): (Vec<_>, Vec<_>) =
+            own.cloned().partition(|it| is_outgoing(it, project_containers));
         // Only a run that reaches a verdict on the new containers may end the overlap. It has an
         // action for them, or verifies what an earlier run has left `unproven`. A compose service
         // with `mode: "observe"` is never touched.
@@ -64,14 +69,13 @@ impl Overlap {
         (may_act && !overlap.old.is_empty()).then_some(overlap)
     }
 
-    /// Takes the steps for as long as the new containers stay good. `verified` is their verdict so
-    /// far.
+    /// Takes the steps for as long as the new containers stay good.
     ///
     /// # Errors
     /// When the engine refuses or does not answer, or renew is asked to stop.
-    pub fn advance(&mut self, work: &StackWork<'_>, verified: Verdict) -> Resumable<Verdict> {
-        if verified != Verdict::Good {
-            return Ok(left_open(verified));
+    pub fn advance(&mut self, work: &StackWork<'_>, verdict_so_far: Verdict) -> Resumable<Verdict> {
+        if verdict_so_far != Verdict::Good {
+            return Ok(left_open(verdict_so_far));
         }
         let (apply, clients) = (work.apply, work.apply.clients);
         let drain = &apply.service.for_compose_service(&self.name).drain;

@@ -32,8 +32,8 @@ type Number = Option<u32>;
 pub(super) struct OneByOne {
     action: Action,
     phase: Phase,
-    /// True if replicas are missing. They are added first, so that there is one to spare.
-    adds: bool,
+    /// Missing replicas are added first, so that there is one to spare.
+    lacks_replicas: bool,
     outdated: BTreeSet<Number>,
     surplus: BTreeSet<Number>,
     /// The error message of the latest compose; empty after a success.
@@ -76,7 +76,7 @@ impl OneByOne {
         let surplus: BTreeSet<Number> = numbers.iter().skip(wanted).copied().collect();
         let to_replace = own.iter().filter(|container| !is_spared(work, action, container));
         let to_replace: BTreeSet<Number> = to_replace.map(|container| container.number).collect();
-        let adds = numbers.len() < wanted;
+        let lacks_replicas = numbers.len() < wanted;
         let outdated =
             if to_replace.is_empty() { &numbers - &surplus } else { &to_replace - &surplus };
         // A replica that an earlier run has already replaced is verified first, and not replaced
@@ -85,7 +85,7 @@ impl OneByOne {
         let undecided: BTreeSet<Number> = undecided.map(|container| container.number).collect();
         let phase = if undecided.is_empty() { Phase::Change } else { Phase::Resume };
         let (action, outdated, complaint) = (action.clone(), &outdated - &undecided, String::new());
-        Some(OneByOne { action, phase, adds, outdated, surplus, complaint })
+        Some(OneByOne { action, phase, lacks_replicas, outdated, surplus, complaint })
     }
 
     /// Takes step after step, for as long as the replicas that are done stay good. The soak after
@@ -168,7 +168,7 @@ impl OneByOne {
         // Take one step: add the missing replicas, else replace an outdated one, else remove the
         // surplus.
         let mut replaced = None;
-        if std::mem::take(&mut self.adds) {
+        if std::mem::take(&mut self.lacks_replicas) {
             self.complaint = up(work, &[name], &scope, Existing::Keep)?;
         } else if let Some(old) = next {
             self.outdated.remove(&old.number);

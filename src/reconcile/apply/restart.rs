@@ -36,25 +36,25 @@ pub fn watching(
     result
 }
 
-/// Restarts the container `which` if it has run since before the time at which another container
-/// was `replaced`, so that it looks up the address of that container again. Returns false if it has
-/// been restarted or stopped meanwhile.
+/// Restarts a `container` if it has run since before another container was replaced, so that it
+/// looks up the address of that container again. Returns false if it has been restarted or stopped
+/// meanwhile.
 ///
 /// # Errors
 /// Fails if the engine refuses or does not answer.
 pub fn dependent(
     launcher: &Launcher<'_>,
-    which: &Container,
-    replaced: Option<DateTime<Utc>>,
+    container: &Container,
+    other_replaced_at: Option<DateTime<Utc>>,
     grace: Duration,
 ) -> Result<bool, Problem> {
     let engine = launcher.clients.engine()?;
     // A listing gives the time of a creation in whole seconds.
-    let limit = replaced.map(|at| at + TimeDelta::seconds(1));
-    let seen = engine.inspect(&which.id)?;
+    let limit = other_replaced_at.map(|at| at + TimeDelta::seconds(1));
+    let seen = engine.inspect(&container.id)?;
     let is_stale = seen.is_some_and(|seen| seen.state == State::Running && seen.started_at < limit);
     if is_stale {
-        launcher.launch(which, Launch::Restart(grace))?;
+        launcher.launch(container, Launch::Restart(grace))?;
     }
     Ok(is_stale)
 }

@@ -27,8 +27,7 @@ pub(super) struct StackWaves {
     scope: Scope,
     /// The compose services of all waves.
     changing: BTreeSet<String>,
-    /// The waves that have not begun.
-    later: VecDeque<BTreeSet<String>>,
+    remaining_waves: VecDeque<BTreeSet<String>>,
     started: Option<StartedWave>,
     project_lock: LockWait,
 }
@@ -45,10 +44,8 @@ impl StackWaves {
         };
         match scope {
             Ok(scope) => {
-                // `in_turn` is `depends_on`, plus the order in which ports, names, addresses and
-                // data are handed over.
-                let later = waves(&changing, &work.in_turn).into();
-                StackWaves { scope, changing, later, ..StackWaves::default() }
+                let remaining_waves = waves(&changing, &work.change_order).into();
+                StackWaves { scope, changing, remaining_waves, ..StackWaves::default() }
             }
             Err(problem) => {
                 for name in work.acting.keys() {
@@ -72,7 +69,7 @@ impl StackWaves {
                 }
                 (self.started, self.project_lock) = Default::default();
             }
-            let Some(names) = self.later.front() else { return Ok(()) };
+            let Some(names) = self.remaining_waves.front() else { return Ok(()) };
             let mut wave = ready(&work, names, &self.changing, verdicts);
             // Only a wave that creates containers needs compose.
             if wave.values().flatten().any(|action| action.makes()) {
@@ -80,7 +77,7 @@ impl StackWaves {
             }
             wave.retain(|_, action| action.is_none_or(|action| claim(&work, action)));
             self.started = Some(StartedWave::start(&work, &wave)?);
-            self.later.pop_front();
+            self.remaining_waves.pop_front();
         }
     }
 }
@@ -118,22 +115,21 @@ fn await_project(work: &StackWork<'_>, wait: &mut LockWait) -> Resumable<()> {
     }
 }
 
-/// Selects the members of the next wave from `names`: the compose services whose dependencies are
-/// good, and those whose stopped containers only have to be started.
+/// Selects the members of the next wave: the compose services whose dependencies are good, and
+/// those whose stopped containers only have to be started.
 fn ready<'w>(
     work: &StackWork<'w>,
-    names: &'w BTreeSet<String>,
+    candidates: &'w BTreeSet<String>,
     changing: &BTreeSet<String>,
     verdicts: &Verdicts,
 ) -> Wave<'w> {
     let mut wave = Wave::new();
-    for name in names {
-        let dependencies = reachable(name, &work.in_turn);
-        let mut earlier = dependencies.iter().filter(|other| !names.contains(*other));
+    for name in candidates {
+        let dependencies = reachable(name, &work.change_order);
+        let mut earlier = dependencies.iter().filter(|other| !candidates.contains(*other));
         let action = work.acting.get(name.as_str()).copied();
         let is_missing = action.is_some_and(|action| action.reason == Reason::Missing);
-        // The compose service is on its last good release, and not on a new or an earlier version.
-        let is_release = |name: &str| {
+        let is_on_current_release = |name: &str| {
             matches!(work.apply.initial_state.ports_of(&work.key(name)).version, Version::Same)
         };
         let waits = earlier.any(|other| match verdicts.get(&work.key(other)) {
@@ -141,7 +137,7 @@ fn ready<'w>(
             // must not leave more down than compose would. So a missing container is created all
             // the same if both compose services are on their current release.
             Some(Verdict::Bad(problem)) if problem.cause == Cause::NotListening => {
-                !(is_missing && is_release(name) && is_release(other))
+                !(is_missing && is_on_current_release(name) && is_on_current_release(other))
             }
             Some(verdict) => *verdict != Verdict::Good,
             // A changing dependency without a verdict is waiting itself.

@@ -30,8 +30,8 @@ pub(super) fn existing(work: &StackWork<'_>, action: &Action) -> Resumable<Launc
     all(ids.map(|id| work.launcher().advance(&id, launch)))
 }
 
-/// Starts the containers that compose has created for the compose service `name`. `is_new` tells
-/// them from old ones that are replaced later.
+/// Starts the containers that compose has just created for a compose service, and not the old ones
+/// that are replaced later.
 ///
 /// # Errors
 /// As [`Launcher::launch`].
@@ -57,15 +57,15 @@ pub(super) fn created(
     all(down.iter().map(|it| work.launcher().with_hooks(&it.id, Launch::Start, &version)))
 }
 
-/// The reason why an action has to wait for one of the `running` hooks, if it has to. That is so if
+/// The reason why an action has to wait for one of the `running_hooks`, if it has to. That is so if
 /// it could run the hook a second time, or would stop something that the hook depends on, such as
 /// the database of a migration.
 pub(super) fn held_up(
     work: &StackWork<'_>,
-    running: &[Container],
+    running_hooks: &[Container],
     action: &Action,
 ) -> Option<String> {
-    let hook = running.iter().find(|hook| {
+    let hook = running_hooks.iter().find(|hook| {
         let needs =
             work.apply.initial_state.dependencies.dependencies_of(&hook.key(), &[Edge::DependsOn]);
         is_disturbed_by(hook, &needs, action)

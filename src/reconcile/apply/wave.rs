@@ -210,8 +210,8 @@ impl StartedWave {
         if problem.trouble == Trouble::Interrupted {
             return Err(problem);
         }
-        let Apply { clients, stacks, observation, top, .. } = work.apply;
-        let preflight = Preflight::new(clients, stacks, observation, work.actions, top);
+        let Apply { clients, stacks, observation, worktree_root, .. } = work.apply;
+        let preflight = Preflight::new(clients, stacks, observation, work.actions, worktree_root);
         self.judged.insert(
             action.compose_service.clone(),
             Verdict::Bad(preflight.explain(action, problem)),
@@ -219,11 +219,17 @@ impl StartedWave {
         Ok(())
     }
 
-    /// Begins to verify a compose service, given `all` containers of its project.
-    fn watch_service(&mut self, work: &StackWork<'_>, name: &str, all: &[Container]) {
+    /// Begins to verify a compose service.
+    fn watch_service(
+        &mut self,
+        work: &StackWork<'_>,
+        name: &str,
+        project_containers: &[Container],
+    ) {
         let action = work.acting.get(name).copied();
-        self.watch.extend(subject(work, name, action, &containers_of(all, name)));
-        self.overlaps.extend(Overlap::find(work, name, all).map(|it| (name.to_owned(), it)));
+        self.watch.extend(subject(work, name, action, &containers_of(project_containers, name)));
+        self.overlaps
+            .extend(Overlap::find(work, name, project_containers).map(|it| (name.to_owned(), it)));
     }
 
     /// Runs the `pre_start` hooks of all compose services side by side, and starts the containers

@@ -16,7 +16,7 @@ use crate::docker::compose::Scope;
 use crate::docker::engine::{Container, State};
 use crate::git::Git;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::handover_sequence::Turn;
+use crate::reconcile::preflight::handover_sequence::InnerHandover;
 use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::QuorumGate;
 use crate::reconcile::verify::subject::{InitialState, Subject, Watched};
@@ -44,15 +44,12 @@ pub struct Apply<'a> {
     pub state: &'a StateDir,
     /// The repository.
     pub git: &'a Git<'a>,
-    /// The root of the working tree.
-    pub top: PathBuf,
+    pub worktree_root: PathBuf,
     /// The order of the stacks: `Forward` as listed, or `Backward` in a rollback.
     pub sequence: Sequence,
     /// The condition of the working tree.
     pub tree: Tree,
-    /// The handovers within the plan, in which a compose service takes a port, a name, an address
-    /// or data from another.
-    pub turns: &'a [Turn],
+    pub handovers: &'a [InnerHandover],
     /// For each change with `update_order: "start_first"`, whether it starts first or has to stop
     /// first after all.
     pub orders: &'a Overlaps,
@@ -101,7 +98,7 @@ pub(super) struct StackWork<'a> {
     /// The dependencies between the compose services.
     pub depends_on: Dependencies,
     /// The dependencies, plus the order that handovers require.
-    pub in_turn: Dependencies,
+    pub change_order: Dependencies,
     /// The namespaces and volumes that containers share with a parent container, in all stacks.
     pub ties: &'a Ties,
     /// The actions of all stacks.
@@ -219,8 +216,8 @@ pub(super) fn subject(
         timeout,
         soak: work.apply.service.verify.soak,
         lifetime: work.services.get(name)?.lifetime,
-        is_none: work.services.get(name)?.replicas == 0,
-        must_end: work.is_awaited(name),
+        has_zero_replicas: work.services.get(name)?.replicas == 0,
+        is_awaited: work.is_awaited(name),
         ports: work.apply.initial_state.ports_of(&key),
         alone_since: may_have_overlapped.then(|| work.apply.clients.clock.now()),
         containers: containers.iter().map(|container| container.id.clone()).collect(),

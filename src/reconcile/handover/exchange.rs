@@ -4,7 +4,6 @@
 //! A claim is something that only one container can have: a port, a name, an address or written
 //! data. If a commit moves port 443 from `shop` to `edge`, `shop` is the giver of that claim and
 //! `edge` its taker. `partners::exchange` builds the `Exchange` from the predicted runs of both.
-//! Its methods call the service that asks `own`.
 
 use std::collections::BTreeSet;
 
@@ -22,15 +21,17 @@ pub struct PredictedRun {
     /// The planned actions, including blocked ones.
     pub actions: Vec<Action>,
     /// The stacks from which the run creates containers.
-    pub made: Vec<Stack>,
+    pub effective_stacks: Vec<Stack>,
 }
 
 impl PredictedRun {
     /// Returns true if the run releases a claim of one of its own containers.
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
         let own = container.key();
-        let keeps =
-            || declared(&self.made, &own).is_some_and(|(s, value)| keeps(s.model(), value, claim));
+        let keeps = || {
+            declared(&self.effective_stacks, &own)
+                .is_some_and(|(s, value)| keeps(s.model(), value, claim))
+        };
         self.actions.iter().any(|action| match action.step {
             Step::Recreate => action.key() == own && !keeps(),
             Step::Remove => action.containers.contains(&container.id.0),
@@ -43,10 +44,10 @@ impl PredictedRun {
         self.actions.iter().any(|action| action.only_stops() && action.containers.contains(&id.0))
     }
 
-    /// Returns true if the run creates a container of `wanted` that needs the claim.
-    pub fn takes(&self, wanted: &ServiceKey, claim: &Claim) -> bool {
-        let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(wanted));
-        made && declared(&self.made, wanted)
+    /// Returns true if the run creates a container of `taker` that needs the claim.
+    pub fn takes(&self, taker: &ServiceKey, claim: &Claim) -> bool {
+        let made = self.actions.iter().any(|action| action.makes() && action.belongs_to(taker));
+        made && declared(&self.effective_stacks, taker)
             .is_some_and(|(s, value)| needed(s.model(), value).contains(claim))
     }
 
@@ -58,7 +59,7 @@ impl PredictedRun {
     /// Lists the claims of the containers that the run creates.
     pub fn needed(&self) -> Vec<Claim> {
         let made = self.actions.iter().filter(|action| action.makes());
-        let definitions = made.filter_map(|action| declared(&self.made, &action.key()));
+        let definitions = made.filter_map(|action| declared(&self.effective_stacks, &action.key()));
         definitions.flat_map(|(stack, value)| needed(stack.model(), value)).collect()
     }
 
@@ -69,7 +70,7 @@ impl PredictedRun {
             let running =
                 containers.iter().filter(|it| it.belongs_to(&key) && it.state == State::Running);
             let is_new = |claim: &Claim| !running.clone().any(|own| claim.is_exactly_of(own));
-            declared(&self.made, &key)
+            declared(&self.effective_stacks, &key)
                 .is_none_or(|(s, value)| needed(s.model(), value).iter().any(is_new))
         };
         let changing = self.actions.iter().filter(|action| action.step != Step::Nothing);
@@ -120,11 +121,11 @@ pub struct UnresolvedTaker {
 }
 
 impl Exchange {
-    /// Returns the containers of other services that release a claim to `own`.
-    pub fn given_to(&self, own: &str) -> Vec<ContainerId> {
+    /// Returns the containers of other services that release a claim to `own_service`.
+    pub fn given_to(&self, own_service: &str) -> Vec<ContainerId> {
         let mut given = Vec::new();
         for Transfer { container, handover } in &self.transfers {
-            if handover.taker.service == own
+            if handover.taker.service == own_service
                 && handover.is_given
                 && self.agreed.contains(&handover.giver)
             {
@@ -134,21 +135,24 @@ impl Exchange {
         given
     }
 
-    /// Returns the services that hand a claim to `own`.
-    pub fn givers(&self, own: &str) -> BTreeSet<String> {
-        let taken = self.agreed_handovers().filter(|handover| handover.taker.service == own);
+    /// Returns the services that hand a claim to `own_service`.
+    pub fn givers(&self, own_service: &str) -> BTreeSet<String> {
+        let taken =
+            self.agreed_handovers().filter(|handover| handover.taker.service == own_service);
         taken.map(|handover| handover.giver.service.clone()).collect()
     }
 
-    /// Returns the services that take a claim from `own`.
-    pub fn takers(&self, own: &str) -> BTreeSet<String> {
-        let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
+    /// Returns the services that take a claim from `own_service`.
+    pub fn takers(&self, own_service: &str) -> BTreeSet<String> {
+        let given =
+            self.agreed_handovers().filter(|handover| handover.giver.service == own_service);
         given.map(|handover| handover.taker.service.clone()).collect()
     }
 
-    /// Returns the compose services that take a claim from `own`.
-    pub(crate) fn successors(&self, own: &str) -> Vec<Successor> {
-        let given = self.agreed_handovers().filter(|handover| handover.giver.service == own);
+    /// Returns the compose services that take a claim from `own_service`.
+    pub(crate) fn successors(&self, own_service: &str) -> Vec<Successor> {
+        let given =
+            self.agreed_handovers().filter(|handover| handover.giver.service == own_service);
         let mut all: Vec<Successor> = given
             .map(|HandOver { taker, thing, .. }| Successor {
                 service: taker.service.clone(),
@@ -161,8 +165,8 @@ impl Exchange {
     }
 
     /// Returns the takers that have to pull an image first.
-    pub fn pulling_takers(&self, own: &str) -> BTreeSet<String> {
-        self.takers(own).intersection(&self.pulling).cloned().collect()
+    pub fn pulling_takers(&self, own_service: &str) -> BTreeSet<String> {
+        self.takers(own_service).intersection(&self.pulling).cloned().collect()
     }
 
     /// Lists the handovers that take place: the giver releases the claim, and both sides can act.
@@ -174,8 +178,9 @@ impl Exchange {
         })
     }
 
-    /// Returns the compose services of `own` that keep a claim because its taker is blocked.
-    pub fn blocked_givers(&self, own: &str) -> Blocked {
+    /// Returns the compose services of `own_service` that keep a claim because its taker is
+    /// blocked.
+    pub fn blocked_givers(&self, own_service: &str) -> Blocked {
         let mut blocked = Blocked::new();
         // A service that does not resolve may be the taker, so the giver keeps the claim.
         if let Some(UnresolvedTaker { service, claim, giver }) = &self.unresolved {
@@ -188,19 +193,20 @@ impl Exchange {
         for Transfer { handover, .. } in &self.transfers {
             let is_agreed =
                 self.agreed.contains(&handover.giver) || self.agreed.contains(&handover.taker);
-            if handover.giver.service == own && handover.is_given && !is_agreed {
+            if handover.giver.service == own_service && handover.is_given && !is_agreed {
                 blocked.insert(handover.giver.key.clone(), taker_is_blocked(handover));
             }
         }
         blocked
     }
 
-    /// Returns the compose services of `own` that keep a claim because another run locks `taker`.
-    pub fn blocked_by_busy_taker(&self, own: &str, taker: &str, busy: &Problem) -> Blocked {
+    /// Returns the compose services of `own_service` that keep a claim because another run locks
+    /// `taker`.
+    pub fn blocked_by_busy_taker(&self, own_service: &str, taker: &str, busy: &Problem) -> Blocked {
         let mut blocked = Blocked::new();
         for handover in self.agreed_handovers() {
             let giver = &handover.giver;
-            if giver.service == own && handover.taker.service == taker {
+            if giver.service == own_service && handover.taker.service == taker {
                 let message =
                     format!("{} keeps {}: {}", giver.key.service, handover.thing, busy.message);
                 let problem =

@@ -24,47 +24,46 @@ use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::{Blocked, Claim, claims_of};
 use crate::stacks::stack::{Stack, Stacks};
 
-/// Returns the handovers between the service `own` and the others.
+/// Returns the handovers between one service and the others.
 ///
-/// `prediction` is the planned run of `own`, and `target` its stacks in git. Other services are
-/// previewed only if a claim is released or wanted. `blocked` receives the containers that may
-/// release a claim, and returns the compose services that cannot be created even then.
+/// Other services are previewed only if a claim is released or wanted. `find_blocked` receives the
+/// containers that may release a claim, and returns the compose services that cannot be created
+/// even then.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn exchange(
     cx: &Context<'_>,
-    own: &str,
-    prediction: PredictedRun,
-    target: &[Stack],
+    own_service: &str,
+    own_run: PredictedRun,
+    stacks_in_git: &[Stack],
     predict_run: impl Fn(&Service) -> PredictedRun,
-    blocked: impl FnOnce(&[ContainerId]) -> Result<Blocked, Problem>,
+    find_blocked: impl FnOnce(&[ContainerId]) -> Result<Blocked, Problem>,
 ) -> Result<Exchange, Problem> {
-    // Find the service of each container, and the claims that `own` releases.
+    // Find the service of each container, and the claims that `own_service` releases.
     let containers = cx.clients.engine()?.all_compose_containers()?;
     let mut owned = Vec::new();
     let mut given = Vec::new();
     for container in containers.iter().filter(|it| !is_stopped_orphan(&cx.state, it)) {
-        let Some(owner) = owner(cx, own, container) else { continue };
-        if owner == own {
-            let released = claims_of(container)
-                .into_iter()
-                .filter(|claim| prediction.gives_up(container, claim));
+        let Some(owner) = owner(cx, own_service, container) else { continue };
+        if owner == own_service {
+            let released =
+                claims_of(container).into_iter().filter(|claim| own_run.gives_up(container, claim));
             given.extend(released.map(|claim| (container, claim)));
         }
         owned.push((owner, container));
     }
     // A transfer is a claim that one service wants and a container of another has.
-    let mut transfers = wanted(own, target, &owned);
+    let mut transfers = wanted(own_service, stacks_in_git, &owned);
     transfers
-        .retain(|Transfer { handover, .. }| prediction.takes(&handover.taker.key, &handover.thing));
+        .retain(|Transfer { handover, .. }| own_run.takes(&handover.taker.key, &handover.thing));
     if given.is_empty() && transfers.is_empty() {
         return Ok(Exchange::default());
     }
     // Add the claims that the other services want, and preview the run of each one involved.
-    let unresolved = add_wanted_by_others(cx, own, &given, &owned, &mut transfers);
-    let mut predictions = partner_predictions(cx, own, predict_run, &transfers);
-    predictions.insert(own.to_owned(), prediction);
+    let unresolved = add_wanted_by_others(cx, own_service, &given, &owned, &mut transfers);
+    let mut predictions = partner_predictions(cx, own_service, predict_run, &transfers);
+    predictions.insert(own_service.to_owned(), own_run);
     // Drop the transfers whose taker is not going to be created, in this pass or later.
     transfers.retain(|transfer| {
         let taker = &transfer.handover.taker;
@@ -85,11 +84,13 @@ pub fn exchange(
     if transfers.is_empty() {
         return Ok(Exchange { unresolved, ..Exchange::default() });
     }
-    // Find the sides that can act if all others do. For `own`, the caller's checks count too.
+    // Find the sides that can act if all others do. For `own_service`, the caller's checks count
+    // too.
     let given = transfers.iter().filter(|transfer| transfer.handover.is_given);
-    let blocked = blocked(&given.map(|transfer| transfer.container.clone()).collect::<Vec<_>>())?;
+    let blocked =
+        find_blocked(&given.map(|transfer| transfer.container.clone()).collect::<Vec<_>>())?;
     let mut able = able_sides(cx, &predictions, &transfers);
-    able.retain(|side| side.service != own || !blocked.contains_key(&side.key));
+    able.retain(|side| side.service != own_service || !blocked.contains_key(&side.key));
     // `agree` narrows them down: a taker needs all its givers, and a giver needs a taker for each
     // claim.
     let all: Vec<HandOver<Claim>> =
@@ -104,13 +105,13 @@ pub fn exchange(
 /// nothing.
 fn add_wanted_by_others(
     cx: &Context<'_>,
-    own: &str,
+    own_service: &str,
     given: &[(&Container, Claim)],
     owned: &[OwnedContainer<'_>],
     transfers: &mut Vec<Transfer>,
 ) -> Option<UnresolvedTaker> {
     let mut unresolved = None;
-    for other in others(cx, own).filter(|other| other.policy.mode == Mode::Apply) {
+    for other in others(cx, own_service).filter(|other| other.policy.mode == Mode::Apply) {
         match &*stacks_of(cx, other) {
             Ok(stacks) => transfers.extend(wanted(other.name.as_str(), stacks, owned)),
             Err(text) => {
@@ -162,33 +163,36 @@ fn able_sides(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn containers_of_others(cx: &Context<'_>, own: &str) -> Result<Vec<ContainerId>, Problem> {
+pub fn containers_of_others(
+    cx: &Context<'_>,
+    own_service: &str,
+) -> Result<Vec<ContainerId>, Problem> {
     let mut all = cx.clients.engine()?.all_compose_containers()?;
-    all.retain(|it| is_of_another(cx, own, it) && !is_stopped_orphan(&cx.state, it));
+    all.retain(|it| is_of_another(cx, own_service, it) && !is_stopped_orphan(&cx.state, it));
     Ok(all.into_iter().map(|container| container.id).collect())
 }
 
-/// Returns true if a container belongs to a service other than `own`.
-pub fn is_of_another(cx: &Context<'_>, own: &str, container: &Container) -> bool {
-    owner(cx, own, container).is_some_and(|owner| owner != own)
+/// Returns true if a container belongs to a service other than `own_service`.
+pub fn is_of_another(cx: &Context<'_>, own_service: &str, container: &Container) -> bool {
+    owner(cx, own_service, container).is_some_and(|owner| owner != own_service)
 }
 
-/// Returns true if this host has services besides `own`.
-pub fn has_other_services(cx: &Context<'_>, own: &str) -> bool {
-    others(cx, own).next().is_some()
+/// Returns true if this host has services besides `own_service`.
+pub fn has_other_services(cx: &Context<'_>, own_service: &str) -> bool {
+    others(cx, own_service).next().is_some()
 }
 
 /// The other services of this host.
-fn others<'p>(cx: &'p Context<'_>, own: &'p str) -> impl Iterator<Item = &'p Service> {
-    cx.config.here().filter(move |other| other.name.as_str() != own)
+fn others<'p>(cx: &'p Context<'_>, own_service: &'p str) -> impl Iterator<Item = &'p Service> {
+    cx.config.here().filter(move |other| other.name.as_str() != own_service)
 }
 
-/// Returns the service that has deployed the container's compose service, preferring `own`.
-fn owner(cx: &Context<'_>, own: &str, container: &Container) -> Option<String> {
+/// Returns the service that has deployed the container's compose service, preferring `own_service`.
+fn owner(cx: &Context<'_>, own_service: &str, container: &Container) -> Option<String> {
     let key = container.key();
     let ownership = cx.worktree.ownership();
     let owners = ownership.container_owners(&key);
-    owners.iter().find(|name| *name == own).or(owners.first()).cloned()
+    owners.iter().find(|name| *name == own_service).or(owners.first()).cloned()
 }
 
 /// Resolves the stacks of another service in the commit being deployed, at most once in a pass.
@@ -219,16 +223,17 @@ fn text_of(cx: &Context<'_>, other: &Service) -> String {
     texts.join("\n")
 }
 
-/// Predicts the run of every giver and taker but `own`, assuming that all others do their part.
+/// Predicts the run of every giver and taker but `own_service`, assuming that all others do their
+/// part.
 fn partner_predictions(
     cx: &Context<'_>,
-    own: &str,
+    own_service: &str,
     predict_run: impl Fn(&Service) -> PredictedRun,
     transfers: &[Transfer],
 ) -> BTreeMap<String, PredictedRun> {
     let sides = transfers.iter().flat_map(|t| [&t.handover.giver, &t.handover.taker]);
     let names: BTreeSet<&str> = sides.map(|side| side.service.as_str()).collect();
-    let partners = others(cx, own).filter(|other| names.contains(other.name.as_str()));
+    let partners = others(cx, own_service).filter(|other| names.contains(other.name.as_str()));
     cx.previews_partner.set(true);
     let all = partners.map(|other| (other.name.to_string(), predict_run(other))).into_map();
     cx.previews_partner.set(false);

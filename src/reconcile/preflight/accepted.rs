@@ -33,14 +33,14 @@ pub fn refuses(
 }
 
 /// Returns the acceptances whose refusal still applies after a run. The others were used up, or no
-/// longer match git or the containers. `unplanned` are the refusals that the planner does not know,
-/// such as that to replace a file which was written on this host.
+/// longer match git or the containers. The planner does not know all refusals, such as that to
+/// replace a file which was written on this host.
 pub fn still_accepted(
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
     observation: &Observation,
-    unplanned: Vec<Danger>,
+    unplanned_refusals: Vec<Danger>,
 ) -> BTreeSet<String> {
     // If the commit does not resolve (`target_problem`), its refusals are unknown, so all stay.
     if record.accepted.is_empty() || stacks.target_problem.is_some() {
@@ -54,7 +54,7 @@ pub fn still_accepted(
     }
     let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> =
-        found.into_iter().chain(unplanned).map(|danger| danger.fingerprint).collect();
+        found.into_iter().chain(unplanned_refusals).map(|danger| danger.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }
 

@@ -21,27 +21,25 @@ pub type Leaving<'a> = BTreeMap<&'a str, Vec<&'a Container>>;
 
 /// A network whose definition is not the recorded one.
 pub struct ChangedNetwork {
-    /// The planner's refusal of the change. Its `topology` names the network, as `network KEY`.
-    pub danger: Danger,
+    /// Its `topology` names the network, as `network KEY`.
+    pub refusal: Danger,
     /// The compose services on it that get new containers.
-    pub members: Vec<String>,
-    /// True if one of the `members` gets the definition of its current release, and not git's.
-    pub goes_back: bool,
-    pub renewal: Renewal,
+    pub services_to_create: Vec<String>,
+    /// True if one of them gets the definition of its current release, and not git's.
+    pub returns_to_release: bool,
+    pub recreation: Recreation,
 }
 
 /// What it takes to give a network its new definition.
-pub enum Renewal {
-    /// No existing network has to be removed.
-    Free,
-    /// This network has to be removed.
-    Removal(NetworkInspected),
-    /// It cannot be removed, or could not be created again.
+pub enum Recreation {
+    WithoutRemoval,
+    AfterRemoval(NetworkInspected),
+    /// The network cannot be removed, or could not be created again.
     Impossible(NetworkInspected, Problem),
 }
 
 /// Lists the networks whose definition is not the recorded one, each with its engine name.
-pub fn find<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s String)> {
+pub fn find_changed<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s String)> {
     let changed = changed_topology(stack, &record.memory()).into_iter();
     let networks = changed.filter(|danger| danger.kind == DangerKind::Network);
     networks.filter_map(|it| stack.real_names.get(&it.topology).map(|real| (it, real))).collect()
@@ -60,49 +58,59 @@ pub fn examine(
     let candidates =
         Vec::from_iter(preflight.candidates().filter(|it| desired.service(&it.key).is_some()));
     let Some(first) = candidates.first() else { return Ok(Vec::new()) };
-    let leaving = leaving(preflight, stack, desired);
+    let leaving = leaving_containers(preflight, stack, desired);
     let mut all = Vec::new();
-    for (danger, engine_name) in find(desired, record) {
-        let mut members = Vec::from_iter(candidates.iter().map(|it| it.name().to_owned()));
-        members.retain(|name| desired.services[name].networks.contains(&danger.topology));
-        let goes_back = members.iter().any(|name| stack.recorded.contains(name));
+    for (refusal, engine_name) in find_changed(desired, record) {
+        let mut services_to_create =
+            Vec::from_iter(candidates.iter().map(|it| it.name().to_owned()));
+        services_to_create
+            .retain(|name| desired.services[name].networks.contains(&refusal.topology));
+        let returns_to_release =
+            services_to_create.iter().any(|name| stack.recorded.contains(name));
         // Nothing has to be removed if the network does not exist. The same holds for a network of
         // another project, if compose is new enough to use such a network as it is.
         let found = preflight.clients.engine()?.network(engine_name)?;
         let own =
             found.filter(|it| belongs_to(it, &desired.project) || !stack.uses_foreign_networks());
         let Some(network) = own else {
-            all.push(ChangedNetwork { danger, members, goes_back, renewal: Renewal::Free });
+            all.push(ChangedNetwork {
+                refusal,
+                services_to_create,
+                returns_to_release,
+                recreation: Recreation::WithoutRemoval,
+            });
             continue;
         };
-        let name = members.first().map_or(first.name(), String::as_str);
-        let definition = stack.model().top("networks", key_of(&danger));
+        let name = services_to_create.first().map_or(first.name(), String::as_str);
+        let definition = stack.model().top("networks", key_of(&refusal));
         // The network has to be removable, and its new subnet free. A rollback needs neither if the
         // change has moved the containers to another network, and has left this one alone.
-        let renewal = match check_removable(&network, &desired.project, &leaving) {
-            Some(_) if goes_back && was_left_behind(&network, &leaving) => Renewal::Free,
-            Some(problem) => Renewal::Impossible(network, problem),
+        let recreation = match check_removable(&network, &desired.project, &leaving) {
+            Some(_) if returns_to_release && was_left_behind(&network, &leaving) => {
+                Recreation::WithoutRemoval
+            }
+            Some(problem) => Recreation::Impossible(network, problem),
             None => match check_subnet(preflight, name, engine_name, definition)? {
-                Some(problem) => Renewal::Impossible(network, problem),
-                None => Renewal::Removal(network),
+                Some(problem) => Recreation::Impossible(network, problem),
+                None => Recreation::AfterRemoval(network),
             },
         };
-        all.push(ChangedNetwork { danger, members, goes_back, renewal });
+        all.push(ChangedNetwork { refusal, services_to_create, returns_to_release, recreation });
     }
     Ok(all)
 }
 
 /// The key of a changed network in the compose file.
-pub fn key_of(danger: &Danger) -> &str {
-    danger.topology.trim_start_matches("network ")
+pub fn key_of(refusal: &Danger) -> &str {
+    refusal.topology.trim_start_matches("network ")
 }
 
-/// Finds the compose services that need a fixed address outside the subnets of `network`. `reason`
-/// says why the network cannot be recreated.
-pub fn stranded(
+/// Finds the compose services that need a fixed address outside the subnets of a `network` that
+/// cannot be recreated.
+pub fn blocked_by_fixed_address(
     preflight: &Preflight<'_>,
     network: &NetworkInspected,
-    reason: &Problem,
+    why_impossible: &Problem,
 ) -> Blocked {
     let mut blocked = Blocked::new();
     for candidate in preflight.candidates() {
@@ -110,9 +118,9 @@ pub fn stranded(
             let message = format!(
                 "{} stays as it is, since it needs the address {address}, and {}",
                 candidate.name(),
-                reason.message
+                why_impossible.message
             );
-            blocked.insert(candidate.key, reason.clone().with_message(message));
+            blocked.insert(candidate.key, why_impossible.clone().with_message(message));
         }
     }
     blocked
@@ -120,7 +128,7 @@ pub fn stranded(
 
 /// Lists the containers of a stack's project that the actions replace, remove in a return to the
 /// release, or stop for good.
-pub fn leaving<'a>(
+pub fn leaving_containers<'a>(
     preflight: &Preflight<'a>,
     stack: &Stack,
     desired: &DesiredStack,

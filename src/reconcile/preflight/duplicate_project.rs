@@ -43,7 +43,7 @@ pub(super) fn check(
     let Some(twin) = twin else { return Ok(None) };
     // A configuration that declares both projects shares the data on purpose. The check also passes
     // if the declarations of the other services are not available.
-    let Some((cx, _)) = preflight.among else { return Ok(None) };
+    let Some((cx, _)) = preflight.in_pass else { return Ok(None) };
     if cx.declared_here().map_or(true, |all| all.contains_key(&twin.project)) {
         return Ok(None);
     }

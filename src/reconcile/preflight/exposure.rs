@@ -106,7 +106,7 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
 
 /// Reports the first exposure of a `refused` compose service that no operator has accepted.
 pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
-    // `exposing` lists a refusal for each exposure. Accepting one stores its fingerprint.
+    // Accepting a refusal stores its fingerprint.
     let mut refusals = desired.stacks.iter().flat_map(exposing);
     refusals.find_map(|danger| {
         let key = refused

@@ -3,8 +3,7 @@
 //! In a handover, one compose service (the giver) releases a port, a name, an address or data, and
 //! another (the taker) gets it, as when a commit moves port 80 from `web` to `proxy`. `web` then
 //! has to be replaced before `proxy` starts, whatever `depends_on` says, and must keep the port if
-//! `proxy` cannot be created. A `Turn` describes one such handover. Those between different
-//! services are in `reconcile::handover`.
+//! `proxy` cannot be created. Handovers between different services are in `reconcile::handover`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,13 +25,13 @@ pub const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run
 
 /// A handover of a resource between two compose services of the same plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Turn {
+pub struct InnerHandover {
     /// The compose service that needs the resource.
     pub taker: ServiceKey,
     /// The compose service that has the resource, and no longer needs it once it is replaced.
     pub giver: ServiceKey,
-    /// The resource, described for a message.
-    pub what: String,
+    /// Worded for a message.
+    pub resource: String,
     /// True if the taker is created first, because the engine might reassign the resource to the
     /// giver.
     pub taker_first: bool,
@@ -40,7 +39,7 @@ pub struct Turn {
     pub taker_waits: bool,
 }
 
-impl Turn {
+impl InnerHandover {
     /// Returns the two compose services in the order of their creation.
     fn in_order(&self) -> (&ServiceKey, &ServiceKey) {
         match self.taker_first {
@@ -51,15 +50,15 @@ impl Turn {
 }
 
 /// Lists the handovers of a plan whose containers are created from `stacks`. A taker whose change
-/// is put off is included, so that its giver waits too. Its new definition is only in `target`, the
-/// stacks as git has them.
-pub fn turns(
+/// is put off is included, so that its giver waits too. Its new definition is only in
+/// `stacks_in_git`.
+pub fn inner_handovers(
     stacks: &[Stack],
-    target: &[Stack],
+    stacks_in_git: &[Stack],
     observation: &Observation,
     actions: &[Action],
-) -> Vec<Turn> {
-    let mut turns = Vec::new();
+) -> Vec<InnerHandover> {
+    let mut handovers = Vec::new();
     for action in actions {
         let taker = action.key();
         // A taker is a compose service that is created or started, or whose change is put off
@@ -68,7 +67,7 @@ pub fn turns(
         if !taker_waits && !action.makes() && !action.starts_again() {
             continue;
         }
-        let wanted = declared(if taker_waits { target } else { stacks }, &taker);
+        let wanted = declared(if taker_waits { stacks_in_git } else { stacks }, &taker);
         let Some((stack, wanted)) = wanted else { continue };
         let own: Vec<&Container> = observation.holders_of(&taker).collect();
         // A giver is another one that is replaced. Its container has a resource that the taker
@@ -82,12 +81,12 @@ pub fn turns(
                 .find(|claim| !keeps(giver_stack.model(), definition, claim));
             if let Some(claim) = given {
                 let taker_first = may_get(giver_stack.model(), definition, &claim);
-                let (taker, what) = (taker.clone(), claim.to_string());
-                turns.push(Turn { taker, giver, what, taker_first, taker_waits });
+                let (taker, resource) = (taker.clone(), claim.to_string());
+                handovers.push(InnerHandover { taker, giver, resource, taker_first, taker_waits });
             }
         }
     }
-    turns
+    handovers
 }
 
 /// Lists the data that `taker` will write for the first time while another compose service writes
@@ -149,22 +148,22 @@ pub fn resolution(reason: Reason) -> &'static str {
 
 /// Blocks the other half of each handover that is `stuck`. A giver keeps the resource until its
 /// taker can be created, and a taker waits until the resource is given up.
-pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
+pub fn unready(handovers: &[InnerHandover], stuck: &BTreeSet<ServiceKey>) -> Blocked {
     let mut waits = Blocked::new();
     // Each newly blocked compose service may be half of a further handover, hence the loop.
     loop {
         let is_stuck = |key: &ServiceKey| stuck.contains(key) || waits.contains_key(key);
-        let next = turns.iter().find_map(|turn| {
-            let Turn { taker, giver, what, .. } = turn;
+        let next = handovers.iter().find_map(|handover| {
+            let InnerHandover { taker, giver, resource, .. } = handover;
             match (is_stuck(taker), is_stuck(giver)) {
                 (true, false) => {
                     let until = format!("{} can be created and take it over", taker.service);
-                    let message = format!("{} keeps {what} until {until}", giver.service);
+                    let message = format!("{} keeps {resource} until {until}", giver.service);
                     Some((giver, message))
                 }
                 (false, true) => {
                     let first = format!("{} has and cannot give up yet", giver.service);
-                    let message = format!("{} waits for {what}, which {first}", taker.service);
+                    let message = format!("{} waits for {resource}, which {first}", taker.service);
                     Some((taker, message))
                 }
                 (true, true) | (false, false) => None,
@@ -177,9 +176,13 @@ pub fn unready(turns: &[Turn], stuck: &BTreeSet<ServiceKey>) -> Blocked {
 
 /// Adds the order of the handovers to the dependencies of one project. Skips a handover that would
 /// form a cycle, such as a swap or a giver that depends on its taker.
-pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Dependencies {
+pub fn with_handover_order(
+    depends_on: &Dependencies,
+    handovers: &[InnerHandover],
+    project: &str,
+) -> Dependencies {
     let mut all = depends_on.clone();
-    for (first, then) in turns.iter().map(Turn::in_order) {
+    for (first, then) in handovers.iter().map(InnerHandover::in_order) {
         let are_here = first.project == project && then.project == project;
         if are_here && !reachable(&first.service, &all).contains(&then.service) {
             let on = all.entry(then.service.clone()).or_default();
@@ -193,11 +196,11 @@ pub fn in_turn(depends_on: &Dependencies, turns: &[Turn], project: &str) -> Depe
 /// that follow the order of the handovers. The units of a cycle share the last round.
 pub fn rounds<'n>(
     units: Vec<Vec<&'n str>>,
-    turns: &[Turn],
+    handovers: &[InnerHandover],
     project: &str,
 ) -> Vec<Vec<Vec<&'n str>>> {
     let comes_after = |unit: &[&str], other: &[&str]| {
-        turns.iter().map(Turn::in_order).any(|(first, then)| {
+        handovers.iter().map(InnerHandover::in_order).any(|(first, then)| {
             (then.project == project && unit.contains(&&*then.service))
                 && (first.project == project && other.contains(&&*first.service))
         })
@@ -223,11 +226,11 @@ pub fn rounds<'n>(
 pub fn bound_to(
     keys: &BTreeSet<ServiceKey>,
     depends_on: &BTreeMap<String, Dependencies>,
-    turns: &[Turn],
+    handovers: &[InnerHandover],
 ) -> BTreeSet<ServiceKey> {
     let mut graph = Graph::new(depends_on);
-    for turn in turns {
-        graph.add(&turn.taker, Edge::Bound, [turn.giver.clone()]);
+    for handover in handovers {
+        graph.add(&handover.taker, Edge::Bound, [handover.giver.clone()]);
     }
     let bound = closure(keys.clone(), |key| {
         &graph.sources(&[Edge::DependsOn], key) | &graph.adjacent(key, &[Edge::Bound])
@@ -239,18 +242,18 @@ pub fn bound_to(
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use super::{Turn, bound_to, in_turn, rounds, unready};
+    use super::{InnerHandover, bound_to, rounds, unready, with_handover_order};
     use crate::decide::plan::ServiceKey;
     use crate::decide::waves::{Condition, Dependencies};
 
     /// `a<b` reads: a takes what b gives up.
-    fn turns(text: &str) -> Vec<Turn> {
+    fn handovers(text: &str) -> Vec<InnerHandover> {
         let one = |pair: &str| {
             let (taker, giver) = pair.split_once('<').unwrap();
             let key = |name: &str| ServiceKey::new("p", name);
-            let (what, taker_first) = ("port 80/tcp".to_owned(), false);
+            let (resource, taker_first) = ("port 80/tcp".to_owned(), false);
             let (taker, giver) = (key(taker), key(giver));
-            Turn { taker, giver, what, taker_first, taker_waits: false }
+            InnerHandover { taker, giver, resource, taker_first, taker_waits: false }
         };
         text.split_whitespace().map(one).collect()
     }
@@ -285,7 +288,7 @@ mod tests {
             ("a b+c", "c<a", "a | b+c"),
         ] {
             let units = made.split_whitespace().map(|unit| unit.split('+').collect()).collect();
-            let rounds = rounds(units, &turns(taken), "p");
+            let rounds = rounds(units, &handovers(taken), "p");
             let round = |units: &Vec<Vec<&str>>| {
                 units.iter().map(|unit| unit.join("+")).collect::<Vec<_>>().join(" ")
             };
@@ -297,7 +300,7 @@ mod tests {
     #[test]
     fn dependencies_have_the_last_word() {
         let after = |needs: &str, taken: &str, name: &str| {
-            let all = in_turn(&depends(needs), &turns(taken), "p");
+            let all = with_handover_order(&depends(needs), &handovers(taken), "p");
             all.get(name).map(|on| on.keys().cloned().collect::<Vec<_>>().join(" "))
         };
         assert_eq!(after("", "a<b", "a").as_deref(), Some("b"));
@@ -318,7 +321,7 @@ mod tests {
             ("a<b b<c", "c", "a b"),
             ("a<b b<a", "b", "a"),
         ] {
-            let found = unready(&turns(taken), &keys(stuck));
+            let found = unready(&handovers(taken), &keys(stuck));
             assert_eq!(names(found.into_keys()), waits, "{taken}, {stuck} is stuck");
         }
     }
@@ -333,7 +336,7 @@ mod tests {
             ("", "a<b c<b", "a", "b c"),
         ] {
             let all = BTreeMap::from([("p".to_owned(), depends(needs))]);
-            let found = bound_to(&keys(of), &all, &turns(taken));
+            let found = bound_to(&keys(of), &all, &handovers(taken));
             assert_eq!(names(found), bound, "{needs}, {taken}, {of}");
         }
     }

@@ -27,24 +27,23 @@ pub struct Preflight<'a> {
     pub(super) stacks: &'a Stacks,
     pub(super) observation: &'a Observation,
     pub(super) actions: &'a [Action],
-    /// The root of the working tree.
-    pub(super) top: &'a Path,
+    pub(super) worktree_root: &'a Path,
     /// The pass, and the name of the service that the actions belong to.
-    pub(super) among: Option<(&'a Context<'a>, &'a str)>,
+    pub(super) in_pass: Option<(&'a Context<'a>, &'a str)>,
     /// Containers of other services that give way in this pass.
-    given: &'a [ContainerId],
+    giving_way: &'a [ContainerId],
     running: OnceCell<Vec<Container>>,
     networks: OnceCell<Vec<NetworkInspected>>,
 }
 
 impl<'a> Preflight<'a> {
-    /// Prepares the checks of `actions`. `top` is the root of the working tree.
+    /// Prepares the checks of `actions`.
     pub fn new(
         clients: &'a Clients<'a>,
         stacks: &'a Stacks,
         observation: &'a Observation,
         actions: &'a [Action],
-        top: &'a Path,
+        worktree_root: &'a Path,
     ) -> Preflight<'a> {
         let (running, networks) = (OnceCell::new(), OnceCell::new());
         Preflight {
@@ -52,24 +51,24 @@ impl<'a> Preflight<'a> {
             stacks,
             observation,
             actions,
-            top,
+            worktree_root,
             running,
             networks,
-            among: None,
-            given: &[],
+            in_pass: None,
+            giving_way: &[],
         }
     }
 
-    /// Takes the other services of a pass into account. The actions belong to the service `name`.
+    /// Takes the other services of a pass into account.
     #[must_use]
-    pub fn among(self, cx: &'a Context<'a>, name: &'a str) -> Preflight<'a> {
-        Preflight { among: Some((cx, name)), ..self }
+    pub fn in_pass(self, cx: &'a Context<'a>, own_service: &'a str) -> Preflight<'a> {
+        Preflight { in_pass: Some((cx, own_service)), ..self }
     }
 
     /// Assumes that these containers of other services give way.
     #[must_use]
-    pub fn given(self, given: &'a [ContainerId]) -> Preflight<'a> {
-        Preflight { given, ..self }
+    pub fn giving_way(self, giving_way: &'a [ContainerId]) -> Preflight<'a> {
+        Preflight { giving_way, ..self }
     }
 
     /// Lists the compose services that get new containers.
@@ -118,7 +117,7 @@ impl<'a> Preflight<'a> {
     /// Returns true if a container is removed or stopped in this run, or gives way in a handover.
     pub(super) fn is_leaving(&self, id: &ContainerId) -> bool {
         let mut removals = self.actions.iter().filter(|action| action.step == Step::Remove);
-        removals.any(|action| action.containers.contains(&id.0)) || self.given.contains(id)
+        removals.any(|action| action.containers.contains(&id.0)) || self.giving_way.contains(id)
     }
 
     /// Returns true if this run replaces the container with these labels by one without the claim.

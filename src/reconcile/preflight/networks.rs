@@ -95,11 +95,11 @@ pub(crate) fn create_by_hand(kind: &str, name: &str) -> String {
     format!("`docker {kind} create {name}`{restore}")
 }
 
-/// Reports another network that occupies the subnet of a new `network`, which the compose service
-/// `name` needs.
+/// Reports another network that occupies the subnet of a new `network`, which a compose service
+/// needs.
 pub(super) fn check_subnet(
     preflight: &Preflight<'_>,
-    name: &str,
+    compose_service: &str,
     network: &str,
     definition: &Value,
 ) -> Result<Option<Problem>, Problem> {
@@ -107,7 +107,7 @@ pub(super) fn check_subnet(
         return Ok(None);
     };
     let message = format!(
-        "{name} needs the network {network} with the subnet {subnet}, which {} has",
+        "{compose_service} needs the network {network} with the subnet {subnet}, which {} has",
         describe_network(holder)
     );
     let resolution = format!(
@@ -117,12 +117,12 @@ pub(super) fn check_subnet(
     Ok(Some(Problem::engine(Cause::SubnetTaken, message, resolution)))
 }
 
-/// Finds a network, other than `name`, that occupies a subnet of `definition` and keeps it. The
-/// host's routes do not matter: the engine checks them only when it chooses a subnet itself (moby
+/// Finds another network that occupies a subnet of `definition` and keeps it. The host's routes do
+/// not matter: the engine checks them only when it chooses a subnet itself (moby
 /// `libnetwork/ipam`).
 fn holder_of_subnet<'p>(
     preflight: &'p Preflight<'_>,
-    name: &str,
+    own_network: &str,
     definition: &Value,
 ) -> Result<Option<(Cidr, &'p NetworkInspected)>, Problem> {
     // Other drivers have address spaces of their own.
@@ -134,7 +134,7 @@ fn holder_of_subnet<'p>(
     for subnet in subnets(definition) {
         for network in preflight.networks()?.iter().filter(|network| network.has_shared_pools) {
             let mut occupied = network.pools.iter().filter_map(|pool| pool.subnet);
-            if network.name != name
+            if network.name != own_network
                 && occupied.any(|other| other.overlaps(&subnet))
                 && !will_free(preflight, network, &subnet)
             {

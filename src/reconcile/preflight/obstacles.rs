@@ -46,8 +46,8 @@ pub struct Obstacles<'a> {
     /// The dependencies between compose services, by project.
     pub depends_on: BTreeMap<String, Dependencies>,
     /// The compose services that stay on their current release instead of following git, each with
-    /// the reason (its wait). The files of those that are rolled back stay behind on purpose.
-    pub restored: Option<&'a Waits>,
+    /// the reason. The files of those that are rolled back stay behind on purpose.
+    pub waits: Option<&'a Waits>,
     /// Each compose service that takes data over from an orphan, with that orphan.
     pub heirs: Vec<(ServiceKey, ServiceKey)>,
 }
@@ -64,7 +64,7 @@ impl Obstacles<'_> {
     /// Returns true if the compose service of the action is rolled back to its current release, or
     /// kept there after a rollback. A change that is merely deferred does not count.
     fn is_restored(&self, action: &Action) -> bool {
-        let wait = self.restored.and_then(|waits| waits.get(&action.key()));
+        let wait = self.waits.and_then(|waits| waits.get(&action.key()));
         wait.is_some_and(Wait::restores)
     }
 
@@ -118,46 +118,47 @@ impl Obstacles<'_> {
         stuck: &BTreeSet<ServiceKey>,
         observed: &Observed,
     ) -> bool {
-        // `stops` is true if a change replaces a running container. While a dependency is down, the
-        // new container would run without it, and the change would be blamed for the failure.
-        let stops =
+        // While a dependency is down, the new container would run without it, and the change would
+        // be blamed for the failure.
+        let replaces_running =
             action.follows() && !self.is_restored(action) && observed.is_running(&action.key());
         let of_project = self.depends_on.get(&action.project);
         let dependencies = of_project.and_then(|all| all.get(&action.compose_service));
         dependencies.into_iter().flatten().any(|(name, condition)| {
             let dependency = ServiceKey::new(&action.project, name);
             let must_complete = *condition == Condition::Completed;
-            let is_needed = must_complete || stops && !observed.is_running(&dependency);
+            let is_needed = must_complete || replaces_running && !observed.is_running(&dependency);
             // A one-shot whose new version has failed has not completed. It has no action in this
             // plan, so it is not among the `stuck` ones, and is recognised by its wait.
-            let wait = self.restored.and_then(|waits| waits.get(&dependency));
+            let wait = self.waits.and_then(|waits| waits.get(&dependency));
             let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
                 && (action.reason == Reason::Image || !self.has_failed_by_tag(&dependency));
-            is_needed && stuck.contains(&dependency) || must_complete && stops && has_failed
+            is_needed && stuck.contains(&dependency)
+                || must_complete && replaces_running && has_failed
         })
     }
 }
 
-/// Selects the actions that are possible, permitted by `may`, and not yet `tried`. A tried action
-/// counts as possible for those that need it.
+/// Selects the actions that are possible, permitted, and not yet `tried`. A tried action counts as
+/// possible for those that need it.
 pub fn possible(
     planned: &[Action],
     obstacles: &Obstacles<'_>,
     tried: &[Action],
     observed: &Observed,
-    may: impl Fn(&Action) -> bool,
+    is_permitted: impl Fn(&Action) -> bool,
 ) -> Vec<Action> {
-    let done = |action: &Action| find(tried, &action.key()).is_some();
+    let was_tried = |action: &Action| find(tried, &action.key()).is_some();
     // First find the actions that have a veto, or that wait for a file.
-    let acting = planned.iter().filter(|action| action.step != Step::Nothing && !done(action));
+    let acting = planned.iter().filter(|action| action.step != Step::Nothing && !was_tried(action));
     let mut stuck: BTreeSet<ServiceKey> =
         acting.filter(|action| !obstacles.allow(action)).map(Action::key).collect();
-    // An orphan goes on writing its data if `may` forbids its removal, or if anything in its
+    // An orphan goes on writing its data if its removal is not permitted, or if anything in its
     // project is stuck. Its heir must not start beside it then. A stuck heir can keep a further
     // orphan in place, hence the loop.
     while let Some((heir, _)) = obstacles.heirs.iter().find(|(heir, orphan)| {
-        let is_vetoed =
-            find(planned, orphan).is_some_and(|removal| !done(removal) && !may(removal));
+        let is_vetoed = find(planned, orphan)
+            .is_some_and(|removal| !was_tried(removal) && !is_permitted(removal));
         !stuck.contains(heir)
             && (is_vetoed || stuck.iter().any(|key| key.project == orphan.project))
     }) {
@@ -171,11 +172,11 @@ pub fn possible(
         let stays = action.reason == Reason::Orphan
             && stuck.iter().any(|key| key.project == action.project);
         let is_able = obstacles.allow(action) && !stuck.contains(&action.key());
-        done(action) || is_able && !waits && !stays && may(action)
+        was_tried(action) || is_able && !waits && !stays && is_permitted(action)
     });
-    todo.retain(|action| !done(action));
+    todo.retain(|action| !was_tried(action));
     for renamed in &obstacles.desired.renamed {
-        as_a_whole(&mut todo, planned, renamed, done);
+        as_a_whole(&mut todo, planned, renamed, was_tried);
     }
     todo
 }
@@ -186,9 +187,9 @@ fn as_a_whole(
     todo: &mut Vec<Action>,
     planned: &[Action],
     renamed: &Renamed,
-    done: impl Fn(&Action) -> bool,
+    was_tried: impl Fn(&Action) -> bool,
 ) {
-    let able = |action: &Action| done(action) || find(todo, &action.key()).is_some();
+    let able = |action: &Action| was_tried(action) || find(todo, &action.key()).is_some();
     let mut old = planned.iter().filter(|action| renamed.leaves(&action.key())).peekable();
     // An interrupted run has already removed the old project.
     if old.peek().is_none() {
@@ -250,25 +251,25 @@ fn can_start_early(action: &Action, unmoved: &Unmoved, desired: &Desired) -> boo
     action.starts_again() || !mounts_unmoved && !is_renamed
 }
 
-/// Merges the `fresh` plan from after the pulls with the earlier, `planned` one.
+/// Merges the plan from after the pulls with the earlier one.
 ///
-/// The fresh plan no longer shows what the run has done so far. So the actions that were `healed`
-/// before the pulls are kept, and so are those whose pull `failed`. An action whose image has
-/// arrived is marked as a pull again.
+/// The new plan no longer shows what the run has done so far. So the actions that were `healed`
+/// before the pulls are kept, and so are those whose pull failed. An action whose image has arrived
+/// is marked as a pull again.
 pub fn replanned(
-    planned: &[Action],
-    mut fresh: Vec<Action>,
-    failed: &UnavailableImages,
+    earlier_plan: &[Action],
+    mut new_plan: Vec<Action>,
+    failed_pulls: &UnavailableImages,
     healed: &[Action],
 ) -> Vec<Action> {
-    for action in &mut fresh {
+    for action in &mut new_plan {
         let key = action.key();
         if let Some(healed) = find(healed, &key) {
             action.clone_from(healed);
             continue;
         }
-        let Some(before) = find(planned, &key).filter(|before| before.pull) else { continue };
-        if before.image.declared.as_ref().is_some_and(|image| failed.contains_key(image)) {
+        let Some(before) = find(earlier_plan, &key).filter(|before| before.pull) else { continue };
+        if before.image.declared.as_ref().is_some_and(|image| failed_pulls.contains_key(image)) {
             action.clone_from(before);
         } else if action.step != Step::Nothing && action.image.declared == before.image.declared {
             // The image was pulled for this action, so report it as it was first planned.
@@ -278,7 +279,7 @@ pub fn replanned(
             }
         }
     }
-    fresh
+    new_plan
 }
 
 fn find<'a>(actions: &'a [Action], key: &ServiceKey) -> Option<&'a Action> {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::handover_sequence::Turn;
+use super::handover_sequence::InnerHandover;
 use crate::clients::Clients;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
@@ -32,7 +32,7 @@ pub struct OverlapCheck<'a> {
     pub stacks: &'a Stacks,
     pub desired: &'a Desired,
     pub observation: &'a Observation,
-    pub turns: &'a [Turn],
+    pub handovers: &'a [InnerHandover],
     /// The compose services that stop for a snapshot.
     pub stopping: &'a BTreeSet<ServiceKey>,
 }
@@ -154,7 +154,7 @@ impl OverlapCheck<'_> {
     fn hands_over(&self, key: &ServiceKey) -> bool {
         let memory = self.observation.record.memory();
         let mut stacks = self.desired.stacks.iter().filter(|stack| stack.project == key.project);
-        self.turns.iter().any(|turn| turn.giver == *key || turn.taker == *key)
+        self.handovers.iter().any(|handover| handover.giver == *key || handover.taker == *key)
             || stacks.any(|stack| !changed_topology(stack, &memory).is_empty())
     }
 

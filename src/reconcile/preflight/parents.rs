@@ -21,8 +21,7 @@ struct Need {
     relation: &'static str,
     /// The field of the compose file that has the reference.
     field: &'static str,
-    /// True if the container has to run.
-    alive: bool,
+    must_run: bool,
 }
 
 /// The reason why a container cannot be used.
@@ -103,7 +102,7 @@ fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Prob
     };
     let lives = found.has_process();
     let shares = need.field != "ipc" || !matches!(&*found.ipc_mode, "private" | "none");
-    Ok(match (lives || !need.alive, shares) {
+    Ok(match (lives || !need.must_run, shares) {
         (false, _) => Some(Defect::Stopped),
         (true, false) => Some(Defect::PrivateIpc),
         (true, true) => None,
@@ -117,7 +116,7 @@ fn needs(declared: &Value) -> Vec<Need> {
             parent: plain(&name),
             relation: tie.shared.phrase(),
             field: tie.shared.mode_key().unwrap_or("volumes_from"),
-            alive: tie.shared != Shared::Volumes,
+            must_run: tie.shared != Shared::Volumes,
         }),
         Parent::Service(_) => None,
     });
@@ -128,7 +127,7 @@ fn needs(declared: &Value) -> Vec<Need> {
         parent: plain(link.split(':').next().unwrap_or(link)),
         relation: "is linked to",
         field: "external_links",
-        alive: true,
+        must_run: true,
     });
     tied.chain(linked).collect()
 }
@@ -154,7 +153,12 @@ mod tests {
             ),
         ] {
             let words = needs(&declared).into_iter().map(|need| {
-                format!("{} {}{}", need.field, need.parent, if need.alive { " alive" } else { "" })
+                format!(
+                    "{} {}{}",
+                    need.field,
+                    need.parent,
+                    if need.must_run { " alive" } else { "" }
+                )
             });
             assert_eq!(words.collect::<Vec<_>>().join(", "), expected, "{declared}");
         }

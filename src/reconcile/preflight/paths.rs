@@ -27,8 +27,8 @@ pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Opt
             ));
         }
     }
-    let missing =
-        missing_bind(preflight, candidate).or_else(|| missing_file(candidate, preflight.top))?;
+    let missing = missing_bind(preflight, candidate)
+        .or_else(|| missing_file(candidate, preflight.worktree_root))?;
     Some(Problem::engine(
         Cause::MountMissing,
         format!("{name} mounts {missing}, which does not exist"),
@@ -44,7 +44,7 @@ fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<
     let volumes = candidate.declared["volumes"].as_array().into_iter().flatten();
     for bind in volumes.filter(|volume| volume["type"] == "bind") {
         let Some(path) = opened::path_of(bind) else { continue };
-        if !will_exist(candidate, preflight.top, &path)
+        if !will_exist(candidate, preflight.worktree_root, &path)
             && !docker_creates(preflight, candidate, &bind["bind"])
         {
             return Some(path);
@@ -54,11 +54,11 @@ fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<
 }
 
 /// Finds a missing file of a config or a secret.
-fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
+fn missing_file(candidate: &Candidate<'_>, worktree_root: &Path) -> Option<String> {
     for section in ["configs", "secrets"] {
         for name in referred(&candidate.declared[section]) {
             if let Some(path) = opened::path_of(candidate.model().top(section, &name))
-                && !will_exist(candidate, top, &path)
+                && !will_exist(candidate, worktree_root, &path)
             {
                 return Some(path);
             }
@@ -68,9 +68,9 @@ fn missing_file(candidate: &Candidate<'_>, top: &Path) -> Option<String> {
 }
 
 /// Returns true if a path exists or comes with the commit. Files move after the preflight.
-fn will_exist(candidate: &Candidate<'_>, top: &Path, path: &str) -> bool {
-    let comes =
-        inside(path, top).is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
+fn will_exist(candidate: &Candidate<'_>, worktree_root: &Path, path: &str) -> bool {
+    let comes = inside(path, worktree_root)
+        .is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
     // An encrypted file is mounted from its decrypted form (it is "opened"). That counts as
     // present, because a preview does not store it.
     let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));

@@ -36,7 +36,7 @@ pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<
     }
     // Another service is in time if it can still run first in this pass. One whose compose files do
     // not resolve is named too, but is never in time.
-    let (cx, own) = preflight.among?;
+    let (cx, own) = preflight.in_pass?;
     let (other, is_in_time) = cx
         .provider(own, &resource)
         .or_else(|| Some((cx.unresolved_provider(&resource)?.name.to_string(), false)))?;

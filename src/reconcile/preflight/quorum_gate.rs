@@ -55,22 +55,22 @@ pub struct QuorumGate<'a> {
 #[derive(Default)]
 pub struct GateMemory {
     /// The `local_url` that is known to have answered, in this run or an earlier one.
-    answered: RefCell<Option<String>>,
+    answered_url: RefCell<Option<String>>,
     /// The verdict on the peers, once they were asked.
     judgement: RefCell<Option<Judgement>>,
     /// True if `local_url` has answered in the past, but was silent just before the change.
-    own_url_silent: Cell<bool>,
+    was_silent_before: Cell<bool>,
     /// True if `local_url` has to answer after the change even so.
-    is_expected: Cell<bool>,
-    /// True if the peers have to be asked again, as after a pull.
-    is_outdated: Cell<bool>,
+    must_answer_anyway: Cell<bool>,
+    /// The peers have to be asked again, as after a pull.
+    is_consent_outdated: Cell<bool>,
     decision: Cell<Gate>,
 }
 
 impl GateMemory {
-    /// Creates a memory without answers. `answered` is a `local_url` known to have answered before.
-    pub fn new(answered: Option<String>) -> GateMemory {
-        GateMemory { answered: RefCell::new(answered), ..GateMemory::default() }
+    /// Creates a memory without answers.
+    pub fn new(answered_url: Option<String>) -> GateMemory {
+        GateMemory { answered_url: RefCell::new(answered_url), ..GateMemory::default() }
     }
 }
 
@@ -88,7 +88,7 @@ impl<'a> QuorumGate<'a> {
     /// Returns the configured `local_url`, without secrets, if it is known to have answered.
     pub fn answered(&self) -> Option<String> {
         let (url, raw) = (self.own_address()?, self.service.health.local_url.as_ref()?);
-        let known = self.memory.answered.borrow().clone()?;
+        let known = self.memory.answered_url.borrow().clone()?;
         // An earlier version of renew stored the URL with its secrets.
         (known == url || known == raw.as_str()).then_some(url)
     }
@@ -142,18 +142,18 @@ impl<'a> QuorumGate<'a> {
             return Ok(true);
         }
         self.listen_before()?;
-        Ok(self.memory.own_url_silent.get() || self.decision() == Gate::Bypassed)
+        Ok(self.memory.was_silent_before.get() || self.decision() == Gate::Bypassed)
     }
 
     /// Notes that the consent of the peers, if they gave it, is too old to rely on, as after a
     /// pull. A refusal stays, because the image of the refused action was not pulled.
     pub fn outdate_consent(&self) {
-        self.memory.is_outdated.set(matches!(self.decision(), Gate::Open | Gate::Bypassed));
+        self.memory.is_consent_outdated.set(matches!(self.decision(), Gate::Open | Gate::Bypassed));
     }
 
     /// Returns true if the consent was outdated. The next check then asks the peers again.
     pub fn forget_outdated_consent(&self) -> bool {
-        self.memory.is_outdated.take() && self.memory.judgement.take().is_some()
+        self.memory.is_consent_outdated.take() && self.memory.judgement.take().is_some()
     }
 
     /// Lists the containers that would be stopped, each with its health.
@@ -231,7 +231,7 @@ impl<'a> QuorumGate<'a> {
         let target = HealthUrl::new(url.as_str());
         match self.with_prober(|prober| prober.local(&target, history, health.timeout))? {
             LocalUrl::Answers => self.note_answer(),
-            _ => self.memory.own_url_silent.set(history == UrlHistory::Answered),
+            _ => self.memory.was_silent_before.set(history == UrlHistory::Answered),
         }
         Ok(())
     }
@@ -239,7 +239,7 @@ impl<'a> QuorumGate<'a> {
     /// Demands that `local_url` answers after the change if it has ever answered, even if it was
     /// silent just before. A rollback has to bring it back.
     pub fn expect_answer(&self) {
-        self.memory.is_expected.set(true);
+        self.memory.must_answer_anyway.set(true);
     }
 
     /// Probes `local_url` once, and returns true if it answers.
@@ -261,29 +261,29 @@ impl<'a> QuorumGate<'a> {
     }
 
     /// Probes `local_url` after a change. A URL that answered before is asked until it answers or
-    /// `patience` is over, any other only once. `began` is the monotonic time of the first probe.
+    /// `timeout` is over, any other only once. Times are monotonic.
     ///
     /// # Errors
     /// When renew is asked to stop, or TLS cannot be set up.
-    pub fn own_url(&self, began: Duration, patience: Duration) -> Resumable<OwnUrl> {
+    pub fn own_url(&self, first_probe_at: Duration, timeout: Duration) -> Resumable<OwnUrl> {
         let Some(url) = &self.service.health.local_url else { return Ok(OwnUrl::Unknown) };
         let target = HealthUrl::new(url.as_str());
         // A URL that was silent before the change proves nothing by staying silent. A bypassed gate
         // counts as such silence, since this host was down.
         let was_silent =
-            self.memory.own_url_silent.get() || self.memory.decision.get() == Gate::Bypassed;
+            self.memory.was_silent_before.get() || self.memory.decision.get() == Gate::Bypassed;
         let must_answer =
-            self.answered().is_some() && (!was_silent || self.memory.is_expected.get());
-        let waited = self.clients.clock.monotonic() - began;
+            self.answered().is_some() && (!was_silent || self.memory.must_answer_anyway.get());
+        let waited = self.clients.clock.monotonic() - first_probe_at;
         let Some(failure) = self.failure_of(&target)? else { return Ok(OwnUrl::Answers) };
         if !must_answer {
             return Ok(OwnUrl::Unknown);
         }
-        if waited < patience {
+        if waited < timeout {
             self.clients.show(Doing::new(Phase::Verifying, "health.local_url"));
             return Err(Halt::wait(self.clients.clock, ASK_EVERY, WaitReason::Watch));
         }
-        let waited_s = patience.as_secs();
+        let waited_s = timeout.as_secs();
         let mut message = format!(
             "{target} answered before the change, and still fails {waited_s} s after it: {failure}"
         );
@@ -296,7 +296,7 @@ impl<'a> QuorumGate<'a> {
     }
 
     fn note_answer(&self) {
-        *self.memory.answered.borrow_mut() = self.own_address();
+        *self.memory.answered_url.borrow_mut() = self.own_address();
     }
 
     fn with_prober<T>(

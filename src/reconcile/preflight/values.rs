@@ -31,8 +31,8 @@ pub fn blocked(
     observation: &Observation,
     actions: &[Action],
 ) -> Result<Blocked, Problem> {
-    // `memory` is the planner's view of the current release. It is built on first use.
-    let (mut blocked, mut memory) = (Blocked::new(), None);
+    // The view of the release is built on first use.
+    let (mut blocked, mut release_view) = (Blocked::new(), None);
     for action in actions.iter().filter(|action| action.makes()) {
         let (key, name) = (action.key(), &action.compose_service);
         let (Some((stack, _)), Some(service)) =
@@ -40,16 +40,15 @@ pub fn blocked(
         else {
             continue;
         };
-        let memory = memory.get_or_insert_with(|| stacks.memory(&observation.record));
+        let release_view = release_view.get_or_insert_with(|| stacks.memory(&observation.record));
         let past = observation.record.service(&key);
-        // `repeats` is true if the container comes back as the current release has it. Either the
-        // stack carries the deployed definition (`recorded`), or git has not changed it.
-        let repeats = stack.recorded.contains(name)
-            || !is_change(action, desired, memory)
+        // Either the stack carries the deployed definition, or git has not changed it.
+        let is_as_released = stack.recorded.contains(name)
+            || !is_change(action, desired, release_view)
                 && past.is_some_and(|past| past.image == service.image)
-                && memory.service(&key).is_some_and(|it| it.definition == service.definition);
-        let now = values::of_service(stack.model(), name);
-        if brings_ciphertext(&now, past.filter(|_| repeats)) {
+                && release_view.service(&key).is_some_and(|it| it.definition == service.definition);
+        let new_definition = values::of_service(stack.model(), name);
+        if brings_ciphertext(&new_definition, past.filter(|_| is_as_released)) {
             let files = stack.resolved.encrypted.get(name).cloned().unwrap_or_default();
             blocked.insert(key, encrypted_values(name, &files));
             continue;
@@ -58,16 +57,16 @@ pub fn blocked(
         // compose service has under its former name. A new or repeated version passes.
         let former = desired.former_key(&key).filter(|_| past.is_none()).unwrap_or(key.clone());
         let (unset, past) = (stack.unset_in(name), observation.record.service(&former));
-        let Some(past) = past.filter(|_| !repeats) else { continue };
+        let Some(past) = past.filter(|_| !is_as_released) else { continue };
         // Collect the variables that are missing for the first time.
-        let mut missing_names = no_longer_passed(&now, past);
+        let mut missing_names = no_longer_passed(&new_definition, past);
         let container = match observation.containers_of(&former).find(|c| c.state != State::Created)
         {
             Some(container) if !unset.is_empty() => clients.engine()?.inspect(&container.id)?,
             Some(_) | None => None,
         };
         let newly_unset =
-            unset.iter().filter(|it| !was_missing(it, &now, past, container.as_ref()));
+            unset.iter().filter(|it| !was_missing(it, &new_definition, past, container.as_ref()));
         missing_names.extend(newly_unset.map(|variable| variable.label.as_str()));
         if !missing_names.is_empty() {
             blocked.insert(key, newly_missing(name, &missing_names));
@@ -76,11 +75,10 @@ pub fn blocked(
     Ok(blocked)
 }
 
-/// Returns true if a definition has an encrypted value. `repeats` is the deployed version, if the
-/// container comes back as that. A value passes if that version is known to have had it in its
-/// environment.
-fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> bool {
-    let known = repeats.filter(|past| past.is_known());
+/// Returns true if a definition has an encrypted value. A value passes if the container comes back
+/// as its release, and that is known to have had the value in its environment.
+fn brings_ciphertext(definition: &Value, repeated_release: Option<&ServiceRecord>) -> bool {
+    let known = repeated_release.filter(|past| past.is_known());
     values::encrypted(definition).iter().any(|(place, _)| {
         !place.starts_with(ENVIRONMENT)
             || known.is_none_or(|past| past.definition.pointer(place) != definition.pointer(place))
@@ -89,9 +87,10 @@ fn brings_ciphertext(definition: &Value, repeats: Option<&ServiceRecord>) -> boo
 
 /// Lists the variables that `environment` names without a value, and that had one in the `past`.
 /// Compose leaves them out without a warning.
-fn no_longer_passed<'d>(now: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
+fn no_longer_passed<'d>(new_definition: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
     let mut names = Vec::new();
-    for (name, value) in now["service"]["environment"].as_object().into_iter().flatten() {
+    for (name, value) in new_definition["service"]["environment"].as_object().into_iter().flatten()
+    {
         let before = past.definition["service"]["environment"][name].as_str();
         if value.is_null() && before.is_some_and(|before| !before.is_empty()) {
             names.push(name.as_str());
@@ -104,7 +103,7 @@ fn no_longer_passed<'d>(now: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
 /// before the record, because somebody may have created it by hand with a variable of their shell.
 fn was_missing(
     variable: &UnsetVariable,
-    now: &Value,
+    new_definition: &Value,
     past: &ServiceRecord,
     container: Option<&Inspected>,
 ) -> bool {
@@ -116,18 +115,19 @@ fn was_missing(
     // the new value there already. Otherwise the container has to match the record, and the record
     // has to show the variable as unset, or the same value as the new definition.
     variable.places.iter().all(|place| {
-        let [as_now, as_before] = [now, &before].map(|it| has_value(container?, it, place));
+        let [as_now, as_before] =
+            [new_definition, &before].map(|it| has_value(container?, it, place));
         as_now == Some(true)
             || as_before.unwrap_or(past.is_known())
-                && (is_recorded || before.pointer(place) == now.pointer(place))
+                && (is_recorded || before.pointer(place) == new_definition.pointer(place))
     })
 }
 
-/// Tells if a container has the value that a definition has at the JSON pointer `place`. Returns
-/// `None` for a place that cannot be compared with what the engine shows.
-fn has_value(container: &Inspected, definition: &Value, place: &str) -> Option<bool> {
-    let value = plain(definition.pointer(place)?.as_str()?);
-    let (section, key) = place.strip_prefix("/service/")?.split_once('/')?;
+/// Tells if a container has the value that a definition has at a JSON `pointer`. Returns `None` for
+/// a place that cannot be compared with what the engine shows.
+fn has_value(container: &Inspected, definition: &Value, pointer: &str) -> Option<bool> {
+    let value = plain(definition.pointer(pointer)?.as_str()?);
+    let (section, key) = pointer.strip_prefix("/service/")?.split_once('/')?;
     // Undo the escapes of the JSON pointer.
     let key = key.replace("~1", "/").replace("~0", "~");
     match section {

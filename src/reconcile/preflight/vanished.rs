@@ -43,8 +43,8 @@ pub(super) fn check(
         // A symbolic link in git comes with the commit, but the place that it leads to may not.
         let path = path.to_string_lossy().into_owned();
         let destination = resolved.linked.get(&path).unwrap_or(&path);
-        let comes =
-            inside(destination, preflight.top).is_some_and(|it| resolved.sources.contains_key(&it));
+        let comes = inside(destination, preflight.worktree_root)
+            .is_some_and(|it| resolved.sources.contains_key(&it));
         if !comes && is_gone(Path::new(destination)) {
             return Ok(Some(problem(candidate.name(), Path::new(destination))));
         }
@@ -65,7 +65,7 @@ pub(super) fn check_start(
     let started = preflight.observation.containers_of(&key);
     for container in started.filter(|container| action.containers.contains(&container.id.0)) {
         for path in of_container(preflight.clients.engine()?, container)? {
-            let tracked = inside(&path.to_string_lossy(), preflight.top);
+            let tracked = inside(&path.to_string_lossy(), preflight.worktree_root);
             let comes = tracked.is_some_and(|tracked| {
                 preflight.stacks.list.iter().any(|it| it.resolved.sources.contains_key(&tracked))
             });
@@ -114,9 +114,8 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
     let mut recorded = Model::new(definition).mounts(&definition["service"]).declared;
     recorded.extend(past.into_iter().flat_map(|past| past.other_mounts()));
     let mut sources: Vec<MountSource> = recorded.values().map(without_links).collect();
-    sources.retain(
-        |source| !matches!(source, MountSource::Bind(path) if inside(path, preflight.top).is_some()),
-    );
+    let root = preflight.worktree_root;
+    sources.retain(|it| !matches!(it, MountSource::Bind(path) if inside(path, root).is_some()));
     sources
 }
 

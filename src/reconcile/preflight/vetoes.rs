@@ -284,9 +284,11 @@ impl Vetoes {
         services.into_map()
     }
 
-    /// Returns true if any veto holds back `what`: the files or the commit.
-    fn keep(&self, what: &Keeps) -> bool {
-        self.0.keys().any(|(source, _)| [what, &Keeps::FilesAndCommit].contains(&&source.keeps()))
+    /// Returns true if any veto holds back the files, or the commit.
+    fn keep(&self, files_or_commit: &Keeps) -> bool {
+        self.0
+            .keys()
+            .any(|(source, _)| [files_or_commit, &Keeps::FilesAndCommit].contains(&&source.keeps()))
     }
 
     /// Returns the first problem that matches, in the order of the sources. Vetoes without an error

@@ -54,14 +54,14 @@ use super::snapshots::snapshot_need;
 use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
-use crate::reconcile::apply::changed_networks::Way;
+use crate::reconcile::apply::changed_networks::ChangeKind;
 use crate::reconcile::apply::outgoing::restore_names;
 use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::moved_data::{move_over, moves};
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::accepted;
-use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Renewal};
+use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Recreation};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::record::{attempt, downtime};
 use crate::reconcile::report::ServiceReport;
@@ -397,12 +397,12 @@ fn remove_networks(
     notes: &mut Vec<String>,
 ) -> Result<(), Problem> {
     let (target, initial_state) = (&plan.target, InitialState::default());
-    let way = if scope.is_rollback() { Way::Back } else { Way::Ordinary };
+    let kind = if scope.is_rollback() { ChangeKind::Rollback } else { ChangeKind::Ordinary };
     for (stack, desired) in target.effective_stacks().list.iter().zip(&target.effective().stacks) {
         let apply = applier(scope, plan, todo, &initial_state);
-        // `release` stops the containers in the changed networks, and removes those networks.
-        for network in apply.release(stack, desired, &todo.actions, way, record)? {
-            if let Renewal::Impossible(_, problem) = &network.renewal {
+        // This also stops the containers in those networks.
+        for network in apply.remove_changed_networks(stack, desired, &todo.actions, kind, record)? {
+            if let Recreation::Impossible(_, problem) = &network.recreation {
                 notes.push(format!("{}; so it is not taken back", problem.message));
             }
             // The plan has a record of its own, which has to agree with the stored one.
@@ -421,18 +421,18 @@ fn remove_networks(
 /// the definition in `stack`. If that is a rollback, the opposite change is entered as accepted, so
 /// that it needs no second `renew accept`.
 fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetwork) {
-    if let Renewal::Impossible(staying, _) = &network.renewal {
+    if let Recreation::Impossible(staying, _) = &network.recreation {
         record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
         return;
     }
     // `topology` has the hash of the definition of each network and volume, by its key.
-    let (key, Some(project)) = (&network.danger.topology, record.projects.get_mut(&stack.project))
+    let (key, Some(project)) = (&network.refusal.topology, record.projects.get_mut(&stack.project))
     else {
         return;
     };
     let hash = &stack.topology[key];
     if let Some(before) = project.topology.insert(key.clone(), hash.clone())
-        && network.goes_back
+        && network.returns_to_release
     {
         record.accepted.insert(topology_fingerprint(&stack.project, key, hash, &before));
     }
@@ -455,10 +455,10 @@ fn applier<'a>(
         initial_state,
         state: &scope.cx.state,
         git: scope.cx.git,
-        top: scope.top().to_path_buf(),
+        worktree_root: scope.top().to_path_buf(),
         sequence: Sequence::Forward,
         tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
-        turns: &todo.turns,
+        handovers: &todo.turns,
         orders: &todo.orders,
         extra_networks: &todo.extra_networks,
         gate: plan.gate(scope),

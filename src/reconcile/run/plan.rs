@@ -27,7 +27,7 @@ use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::health::waived_checks::needed_by;
-use crate::reconcile::preflight::handover_sequence::Turn;
+use crate::reconcile::preflight::handover_sequence::InnerHandover;
 use crate::reconcile::preflight::obstacles::replanned;
 use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
 use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
@@ -57,7 +57,7 @@ pub struct Plan {
     pub vetoes: Vetoes,
     /// The handovers, in which one container passes a port, a name or data to another. They are
     /// known once the plan has passed its checks.
-    pub turns: Vec<Turn>,
+    pub turns: Vec<InnerHandover>,
     /// If this service leaves git: the new compose services of other services that take its place.
     pub(crate) successors: Vec<Successor>,
     /// The files of the working tree that are to be updated: those of the compose services that

@@ -52,7 +52,7 @@ pub fn predict_run(cx: &Context<'_>, service: &Service) -> PredictedRun {
     match try_preview(RunScope::preview(cx, service)) {
         Ok((report, plan)) => {
             let made = plan.map(|it| it.target.effective_stacks().list.clone()).unwrap_or_default();
-            PredictedRun { actions: report.actions, made }
+            PredictedRun { actions: report.actions, effective_stacks: made }
         }
         Err(problem) => {
             log::debug!("{}: {problem}", service.name.as_str());

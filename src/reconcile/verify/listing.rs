@@ -30,12 +30,12 @@ impl Listing {
     }
 
     /// Returns the `last` list if it still holds, and otherwise replaces it. The events are read
-    /// from the time at which the `failing` container was `changed`.
+    /// from the time at which the `failing` container was changed.
     pub fn refresh(
         last: &mut Option<Listing>,
         clients: &Clients<'_>,
         failing: &ContainerId,
-        changed: DateTime<Utc>,
+        changed_at: DateTime<Utc>,
     ) -> Result<Listing, Problem> {
         // Docker logs an event in the step that changes its list. Podman's list notices an exit by
         // itself, and may do so before another process has logged it.
@@ -43,7 +43,7 @@ impl Listing {
             return Listing::read(clients);
         }
         let now = clients.clock.now();
-        let trail = trail(clients.engine()?, failing, changed.min(now), now)?;
+        let trail = trail(clients.engine()?, failing, changed_at.min(now), now)?;
         let listing = match last.take().filter(|it| trail.is_some() && it.trail == trail) {
             Some(listing) => listing,
             None => Listing { trail, ..Listing::read(clients)? },

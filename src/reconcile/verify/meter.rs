@@ -88,13 +88,12 @@ impl Meter {
     }
 
     /// Classifies the work between the first and the `last` reading. The work is averaged over the
-    /// time between them, or over `least` if that is longer.
-    pub(super) fn work_until(&mut self, last: &Reading, least: Duration) -> Work {
+    /// time between them, or over `min_window` if that is longer.
+    pub(super) fn work_until(&mut self, last: &Reading, min_window: Duration) -> Work {
         self.note(&last.probes);
-        let window = (last.at - self.first.at).to_std().unwrap_or_default().max(least);
-        // The time spent in health checks. The longest counts twice, since one more may be under
-        // way.
-        let probes = self.probes.values().chain(self.probes.values().max()).sum();
+        let window = (last.at - self.first.at).to_std().unwrap_or_default().max(min_window);
+        // The longest health check counts twice, since one more may be under way.
+        let probe_time = self.probes.values().chain(self.probes.values().max()).sum();
         let of_engine = last.of_engine.zip(self.first.of_engine);
         let of_engine = of_engine.map(|(last, first)| last.less(first)).unwrap_or_default();
         let unseen = BTreeMap::new();
@@ -106,19 +105,19 @@ impl Meter {
             let lasting = before.keys().filter(|pid| after.contains_key(*pid));
             sum(lasting.map(|pid| tree[pid].own))
         });
-        // "Lasting" processes are those that both readings have. Work by the others is
-        // `ShortLived`. The container's own processes are judged first. The engine's figures are
-        // the fallback; they include the health checks, so the time of the `probes` is allowed for.
-        // Work that only the engine shows counts as lasting.
+        // Work is `Lasting` if both readings have its process, and else `ShortLived`. The
+        // container's own processes are judged first. The engine's figures are the fallback; they
+        // include the health checks, so their time is allowed for. Work that only the engine shows
+        // counts as lasting.
         let of_all = all_after.less(all_before);
         let of_lasting = lasting_after.less(lasting_before);
         if is_at_work(of_lasting, window, Duration::ZERO) {
             Work::Lasting
         } else if is_at_work(of_all, window, Duration::ZERO) {
             Work::ShortLived
-        } else if is_at_work(of_engine.less(of_all.less(of_lasting)), window, probes) {
+        } else if is_at_work(of_engine.less(of_all.less(of_lasting)), window, probe_time) {
             Work::Lasting
-        } else if is_at_work(of_engine, window, probes) {
+        } else if is_at_work(of_engine, window, probe_time) {
             Work::ShortLived
         } else {
             Work::Idle

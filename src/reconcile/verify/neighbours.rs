@@ -121,24 +121,24 @@ impl Neighbours {
         Neighbours::recalling(clients, failing, setting, None)
     }
 
-    /// Like `of`, but a watch can pass what its `earlier` polls have found. Only then can a
-    /// neighbour be measured over time and found idle.
+    /// Like `of`, but a watch can pass what its earlier polls have found. Only then can a neighbour
+    /// be measured over time and found idle.
     pub(super) fn recalling(
         clients: &Clients<'_>,
         failing: &Inspected,
         setting: &Setting,
-        mut earlier: Option<&mut ReadinessHistory>,
+        mut history: Option<&mut ReadinessHistory>,
     ) -> Result<Neighbours, Problem> {
         // Nothing excuses renew itself: while it fails, nobody would heal the neighbour.
         if own::key().as_ref() == Some(&setting.key) {
             return Ok(Neighbours { list: Vec::new(), times: setting.times });
         }
-        if let Some(earlier) = &mut earlier {
-            earlier.idleness.read(clients)?;
+        if let Some(history) = &mut history {
+            history.idleness.read(clients)?;
         }
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
-        let Listing { containers: all, at: listed, .. } = match &mut earlier {
+        let Listing { containers: all, at: listed, .. } = match &mut history {
             Some(it) => {
                 Listing::refresh(&mut it.listing, clients, &failing.id, setting.times.changed)?
             }
@@ -150,15 +150,15 @@ impl Neighbours {
         suspects.retain(|it| signalled.contains_key(&it.id) || !is_long_up(it, listed, setting));
         suspects.retain(|it| !is_stopped_orphan(&setting.state, it));
         let caller = Caller::new(failing, &setting.state);
-        let poll = Poll { clients, setting, caller, all: &all, now };
+        let poll = Poll { clients, setting, caller, host_containers: &all, now };
         let mut list = Vec::new();
         for container in suspects {
             let signal = signalled.get(&container.id).copied();
-            let neighbour = poll.at(&container, signal, earlier.as_deref_mut())?;
+            let neighbour = poll.at(&container, signal, history.as_deref_mut())?;
             list.extend(neighbour.map(|it| (container.name, it)));
         }
-        if let Some(earlier) = earlier {
-            earlier.idleness.measure_on(clients)?;
+        if let Some(history) = history {
+            history.idleness.measure_on(clients)?;
         }
         Ok(Neighbours { list, times: setting.times })
     }
@@ -181,11 +181,13 @@ impl Neighbours {
         found.map(|(name, _)| name.as_str())
     }
 
-    /// The strongest excuse for a failure, with the name of the neighbour that gives it. `run` is
-    /// the time from the start of the failing container to its failure.
-    pub fn excuse(&self, run: Range<DateTime<Utc>>) -> Option<(Excuse, &str)> {
+    /// The strongest excuse for a failure, with the name of the neighbour that gives it.
+    pub fn excuse(&self, start_to_failure: Range<DateTime<Utc>>) -> Option<(Excuse, &str)> {
         let all = self.list.iter();
-        all.filter_map(|(name, one)| Some((excuse(one, &self.times, &run)?, name.as_str()))).max()
+        all.filter_map(|(name, one)| {
+            Some((excuse(one, &self.times, &start_to_failure)?, name.as_str()))
+        })
+        .max()
     }
 }
 
@@ -194,19 +196,18 @@ struct Poll<'a> {
     clients: &'a Clients<'a>,
     setting: &'a Setting,
     caller: Caller<'a>,
-    /// The containers of the host.
-    all: &'a [Container],
+    host_containers: &'a [Container],
     now: DateTime<Utc>,
 }
 
 impl Poll<'_> {
-    /// Inspects one neighbour. `signalled` is the time of the last signal that it got since the
-    /// change. Returns `None` for a container that can explain nothing, as when it is gone.
+    /// Inspects one neighbour. Only signals since the change count. Returns `None` for a container
+    /// that can explain nothing, as when it is gone.
     fn at(
         &self,
         container: &Container,
-        signalled: Option<DateTime<Utc>>,
-        earlier: Option<&mut ReadinessHistory>,
+        last_signal_at: Option<DateTime<Utc>>,
+        history: Option<&mut ReadinessHistory>,
     ) -> Result<Option<Neighbour>, Problem> {
         let Poll { clients, setting, .. } = *self;
         let Some(mut seen) = clients.engine()?.inspect(&container.id)? else { return Ok(None) };
@@ -216,7 +217,9 @@ impl Poll<'_> {
         }
         hide_waived_check(&setting.checks, &container.key(), &mut seen);
         let log = exits(clients, &seen, None)?;
-        let Some(mut state) = state_of(clients, &seen, &log, signalled)? else { return Ok(None) };
+        let Some(mut state) = state_of(clients, &seen, &log, last_signal_at)? else {
+            return Ok(None);
+        };
         let mut relation = setting.relation(&container.key());
         // `Other` and `ChangedToo` both mean that no `depends_on` connects the two.
         let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
@@ -245,7 +248,7 @@ impl Poll<'_> {
                 // neighbour beside which the old version came up is known to be ready.
                 if relation != Relation::Dependent && !setting.times.proves(*begun) {
                     let standing = if is_stranger { Standing::Stranger } else { Standing::Needed };
-                    readiness = self.readiness(container, &seen, standing, *since, earlier)?;
+                    readiness = self.readiness(container, &seen, standing, *since, history)?;
                 }
             }
             _ => {}
@@ -255,14 +258,14 @@ impl Poll<'_> {
     }
 
     /// The evidence that a neighbour has come up after its start at `since`. Idleness takes several
-    /// polls to measure, so it can be the evidence only in a watch, which passes `earlier`.
+    /// polls to measure, so it can be the evidence only in a watch, which passes `history`.
     fn readiness(
         &self,
         container: &Container,
         seen: &Inspected,
         standing: Standing,
         since: DateTime<Utc>,
-        earlier: Option<&mut ReadinessHistory>,
+        history: Option<&mut ReadinessHistory>,
     ) -> Result<Readiness, Problem> {
         let Poll { clients, setting, .. } = *self;
         let origin = self.origin(container, seen);
@@ -273,14 +276,16 @@ impl Poll<'_> {
             ports: readiness::ports(clients, seen, self.caller.known(container))?,
             holds_data: !written_by(container).is_empty(),
         });
-        let Some(earlier) = earlier else { return Ok(proof.at_once(self.now)) };
+        let Some(history) = history else { return Ok(proof.at_once(self.now)) };
         let group = || match origin {
             // renew has only stopped and started this neighbour. The same version has nothing to
             // migrate, so no database is measured with it.
             Origin::Resumed => Ok(Some([container.id.clone()].into())),
-            Origin::Job | Origin::Other => working_for(clients, container, self.all, &setting.key),
+            Origin::Job | Origin::Other => {
+                working_for(clients, container, self.host_containers, &setting.key)
+            }
         };
-        earlier.readiness((container.id.clone(), since), proof, self.now, group)
+        history.readiness((container.id.clone(), since), proof, self.now, group)
     }
 
     /// Says why a neighbour has started. It is taken for a job, such as a migration, if it is part
@@ -321,13 +326,13 @@ pub fn around(all: &[Container], container: &Inspected, key: &ServiceKey) -> Vec
 }
 
 /// Returns true if a neighbour has run for too long to excuse anything, going only by its status
-/// text ("Up 3 hours") in the list that was made at `listed`. On a crowded network, inspecting
-/// every neighbour would take seconds, while the site is down.
-fn is_long_up(neighbour: &Container, listed: DateTime<Utc>, setting: &Setting) -> bool {
+/// text ("Up 3 hours") in the list of containers. On a crowded network, inspecting every neighbour
+/// would take seconds, while the site is down.
+fn is_long_up(neighbour: &Container, listed_at: DateTime<Utc>, setting: &Setting) -> bool {
     let ChangeTimes { changed, timeout, .. } = setting.times;
     // It excuses nothing if the old version came up beside it, or if it had been up for longer than
     // the timeout when the change began.
-    let started_by = listed - least_uptime(&neighbour.status);
+    let started_by = listed_at - least_uptime(&neighbour.status);
     let is_proven =
         setting.times.proves(started_by) && !setting.unproven.contains(&neighbour.key());
     neighbour.state == State::Running
@@ -347,20 +352,19 @@ fn shares_fault(log: &ExitLog, relation: Relation) -> bool {
     relation == Relation::ChangedToo && log.restarts >= RESTARTS_MAX
 }
 
-/// The state of a neighbour whose last signal since the change came at `signalled`. Returns `None`
-/// if it has never started, or its state is unknown.
+/// The state of a neighbour. Returns `None` if it has never started, or its state is unknown.
 fn state_of(
     clients: &Clients<'_>,
     inspected: &Inspected,
     log: &ExitLog,
-    signalled: Option<DateTime<Utc>>,
+    last_signal_at: Option<DateTime<Utc>>,
 ) -> Result<Option<NeighbourState>, Problem> {
     let Inspected { created, started_at: Some(started), finished_at, .. } = *inspected else {
         return Ok(None);
     };
     let ended = finished_at.unwrap_or(started);
     Ok(Some(match inspected.state {
-        State::Paused => NeighbourState::Stopped(signalled.unwrap_or(started)),
+        State::Paused => NeighbourState::Stopped(last_signal_at.unwrap_or(started)),
         State::Exited | State::Dead if was_stopped(clients, inspected, &BTreeMap::new())? => {
             NeighbourState::Stopped(ended)
         }
@@ -371,8 +375,8 @@ fn state_of(
         State::Running | State::Removing => {
             // A database closes its port when it gets the signal to stop, and runs on for a while.
             // So a signal counts like a start, after which the neighbour has to prove ready again.
-            let since = started.max(signalled.unwrap_or(started));
-            let is_first_start = finished_at.is_none() && signalled.is_none();
+            let since = started.max(last_signal_at.unwrap_or(started));
+            let is_first_start = finished_at.is_none() && last_signal_at.is_none();
             let begun = created.filter(|_| is_first_start).unwrap_or(since);
             // The failed checks in a row, times their interval, tell how long it has been sick.
             let check = inspected.healthcheck.as_ref().filter(|_| inspected.is_unhealthy());

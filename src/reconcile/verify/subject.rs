@@ -31,10 +31,9 @@ pub struct Subject {
     pub setting: Setting,
     /// Distinguishes a one-shot from a compose service that must keep running.
     pub lifetime: Lifetime,
-    /// True if it is declared with zero replicas.
-    pub is_none: bool,
+    pub has_zero_replicas: bool,
     /// True if other compose services wait for it to complete.
-    pub must_end: bool,
+    pub is_awaited: bool,
     /// The reason for watching it.
     pub origin: Watched,
     /// `verify.timeout`.
@@ -74,8 +73,8 @@ pub struct InitialState {
     steady: BTreeSet<ServiceKey>,
     /// The compose services that ran well before their change, with the start of their containers.
     well_since: BTreeMap<ServiceKey, DateTime<Utc>>,
-    /// The times of the changes that earlier runs made and did not verify.
-    earlier: BTreeMap<ServiceKey, DateTime<Utc>>,
+    /// The changes that earlier runs made and did not verify.
+    unverified_since: BTreeMap<ServiceKey, DateTime<Utc>>,
     /// The dependencies between the compose services.
     pub dependencies: Graph,
     /// The ports on which the new containers must listen.
@@ -138,10 +137,10 @@ impl InitialState {
         }
         // An earlier run has changed these and not verified them. Their old containers are gone, so
         // the times come from that run's note in the record.
-        let mut earlier = BTreeMap::new();
+        let mut unverified_since = BTreeMap::new();
         for key in observation.unproven.difference(&changing) {
             let Some(attempt) = observation.record.attempt(key) else { continue };
-            earlier.extend(attempt.began.map(|began| (key.clone(), began)));
+            unverified_since.extend(attempt.began.map(|began| (key.clone(), began)));
             well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));
         }
         Ok(InitialState {
@@ -149,7 +148,7 @@ impl InitialState {
             changing,
             steady,
             well_since,
-            earlier,
+            unverified_since,
             dependencies,
             ports: BTreeMap::new(),
             checks,
@@ -165,7 +164,10 @@ impl InitialState {
 
     /// The time of the change of a compose service, and the start of the version that ran well.
     pub fn times(&self, key: &ServiceKey) -> (DateTime<Utc>, Option<DateTime<Utc>>) {
-        (self.earlier.get(key).copied().unwrap_or(self.at), self.well_since.get(key).copied())
+        (
+            self.unverified_since.get(key).copied().unwrap_or(self.at),
+            self.well_since.get(key).copied(),
+        )
     }
 
     /// The ports on which the new containers of a compose service must listen.
@@ -181,7 +183,7 @@ impl InitialState {
         Setting::new(
             key,
             &self.dependencies,
-            self.changing.iter().chain(self.earlier.keys()),
+            self.changing.iter().chain(self.unverified_since.keys()),
             times,
             self.checks.clone(),
             state,

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::inquiry::Inquiry;
+use super::neighbour_polls::NeighbourPolls;
 use super::neighbours::Neighbours;
 use super::subject::{Subject, Watched};
 use crate::clients::Clients;
@@ -68,14 +68,11 @@ pub(super) struct Track {
     restarts: u64,
     /// The part of `restarts` that does not count against the change.
     forgiven: u64,
-    /// The restarts before renew last started it, which resets the engine's count.
-    before_try: u64,
-    /// The part of `before_try` that nothing has excused.
+    /// Kept here because a start by renew resets the engine's count.
+    restarts_before_try: u64,
     unexcused_before_try: u64,
-    /// The length of its last run that has crashed.
-    crashed_after: Option<TimeDelta>,
-    /// What the polls of its neighbours have shown.
-    pub inquiry: Inquiry,
+    last_crashed_run_length: Option<TimeDelta>,
+    pub neighbour_polls: NeighbourPolls,
     /// Set if its present run follows a planned exit.
     planned_exit: Option<PlannedExit>,
     /// The inodes of the sockets on the ports where it has to listen, when it was first good.
@@ -136,10 +133,10 @@ impl Track {
             gone_since: None,
             restarts: forgiven,
             forgiven,
-            before_try: 0,
+            restarts_before_try: 0,
             unexcused_before_try: 0,
-            crashed_after: None,
-            inquiry: Inquiry::default(),
+            last_crashed_run_length: None,
+            neighbour_polls: NeighbourPolls::default(),
             planned_exit: None,
             sockets: None,
             has_reopened: false,
@@ -148,8 +145,8 @@ impl Track {
         }
     }
 
-    /// The start of the run that the inspection `seen` is evidence about. If the container has
-    /// crashed since the last poll and is up again, that is the run that crashed.
+    /// The start of the run that an inspection is evidence about. If the container has crashed
+    /// since the last poll and is up again, that is the run that crashed.
     pub fn start_of_judged_run(&self, seen: &Inspected) -> DateTime<Utc> {
         let started = match seen.restart_count.saturating_sub(self.restarts) {
             0 => seen.started_at,
@@ -175,7 +172,7 @@ impl Track {
         let now = clients.clock.monotonic();
         self.pass_planned_exit(clients, subject, seen)?;
         if seen.restart_count > self.restarts {
-            self.crashed_after =
+            self.last_crashed_run_length =
                 seen.finished_at.map(|ended| ended - self.start_of_judged_run(seen));
         }
         self.note_health(seen);
@@ -241,22 +238,22 @@ impl Track {
     }
 
     /// The strongest excuse that the `neighbours` give for the `sign` of a `run`, and the name of
-    /// the neighbour that gives it. The poll of the neighbours began at the monotonic time `asked`,
-    /// and has ended `now`.
+    /// the neighbour that gives it. The poll of the neighbours has ended `now`, and its start is a
+    /// monotonic time.
     pub fn excuse<'n>(
         &mut self,
         neighbours: &'n Neighbours,
         sign: Sign,
         run: Range<DateTime<Utc>>,
-        asked: Duration,
+        poll_began: Duration,
         now: DateTime<Utc>,
     ) -> (Option<Excuse>, Option<&'n str>) {
         let present = neighbours.excuse(now..now).unzip();
-        self.inquiry.note(asked, now, present.0);
+        self.neighbour_polls.note(poll_began, now, present.0);
         match sign {
             Sign::Restarted { .. } => {
-                let (excuse, by) = neighbours.excuse(run.clone()).unzip();
-                (excuse.or(self.inquiry.lingering(run.start)), by)
+                let (excuse, excused_by) = neighbours.excuse(run.clone()).unzip();
+                (excuse.or(self.neighbour_polls.lingering(run.start)), excused_by)
             }
             Sign::BackingOff => present,
             _ => neighbours.excuse(run).unzip(),
@@ -267,7 +264,9 @@ impl Track {
     /// longer than before that crash. The timeout then waits: a poll between two crashes looks like
     /// any other start, so only the end of this run tells which it is.
     fn may_crash_again(&self, sign: Sign, seen: &Inspected, now: DateTime<Utc>) -> bool {
-        let Some((life, started)) = self.crashed_after.zip(seen.started_at) else { return false };
+        let Some((life, started)) = self.last_crashed_run_length.zip(seen.started_at) else {
+            return false;
+        };
         matches!(sign, Sign::Starting | Sign::NotYetHealthy | Sign::NotListening(_))
             && now - started <= recovery(life).max(DELAY_RESET)
     }
@@ -303,7 +302,6 @@ impl Track {
             return Ok(());
         }
         let known = ExitLog::since(self.start_of_judged_run(seen), self.restarts);
-        // `rests` is true if the last exit was planned.
         let is_planned = exits(clients, seen, Some(known))?.rests(subject.soak);
         let was_good = self.was_well || self.planned_exit == Some(PlannedExit::AfterGoodRun);
         let exit = if was_good { PlannedExit::AfterGoodRun } else { PlannedExit::BeforeAnyGood };
@@ -317,7 +315,7 @@ impl Track {
 
     /// All restarts of the container, including those before renew last started it.
     pub fn all_restarts(&self) -> u64 {
-        self.before_try + self.restarts
+        self.restarts_before_try + self.restarts
     }
 
     /// The text for the progress display, as in "9 restarts, waiting for redis".
@@ -339,7 +337,7 @@ impl Track {
     /// Notes that renew is about to start the container, which resets the engine's restart count.
     /// The next crash is then seen as a new restart.
     pub fn begin_try(&mut self) {
-        self.before_try += self.restarts;
+        self.restarts_before_try += self.restarts;
         self.unexcused_before_try = self.unexcused();
         (self.restarts, self.forgiven) = (0, 0);
     }
@@ -395,7 +393,7 @@ impl Track {
             (_, Some(HealthStatus::Unhealthy)) if self.was_well => Sign::TurnedUnhealthy,
             (_, Some(HealthStatus::Unhealthy)) => Sign::NotYetHealthy,
             // Others wait for this one-shot to complete, so running is not enough.
-            (_, None) if subject.must_end => Sign::Starting,
+            (_, None) if subject.is_awaited => Sign::Starting,
             (_, None) if clients.clock.monotonic() < self.steady_from => Sign::Unsettled,
             (_, None) => Sign::Well,
         })

@@ -25,13 +25,12 @@ pub(super) struct Caller<'a> {
     /// The ports and Unix sockets of all compose services, as the records of all services have
     /// them.
     known: OnceCell<BTreeMap<ServiceKey, Endpoints>>,
-    /// The text of the files that the failing container mounts.
-    settings: OnceCell<String>,
+    mounted_files_text: OnceCell<String>,
 }
 
 impl<'a> Caller<'a> {
     pub fn new(failing: &'a Inspected, state: &'a StateDir) -> Caller<'a> {
-        Caller { failing, state, known: OnceCell::new(), settings: OnceCell::new() }
+        Caller { failing, state, known: OnceCell::new(), mounted_files_text: OnceCell::new() }
     }
 
     /// The endpoints that the compose service of an `other` container had before its last change.
@@ -49,37 +48,37 @@ impl<'a> Caller<'a> {
     }
 
     /// Returns true if the failing container names the `other` as a host, is in its network
-    /// namespace, or can reach one of its Unix sockets. `seen` is the inspection of the `other`.
-    pub fn calls(&self, other: &Container, seen: &Inspected) -> bool {
+    /// namespace, or can reach one of its Unix sockets.
+    pub fn calls(&self, other: &Container, other_inspected: &Inspected) -> bool {
         // Many stacks on one network have an `app`, and each means its own. So the names that the
         // failing container has itself do not count.
-        let hosts = HostNames::of(seen).without(&HostNames::of(self.failing));
+        let hosts = HostNames::of(other_inspected).without(&HostNames::of(self.failing));
         // Mounted files are searched only for the name of a possible database. The name of a worker
         // is a common word, which a long file may contain by chance.
         let never_listened = || self.known(other).is_some_and(|it| it.ports.is_empty());
         let may_be_database = || !written_by(other).is_empty() && !never_listened();
         hosts.are_in_container(self.failing)
-            || provider_of(self.failing) == Some(seen.id.as_str())
-            || self.reaches_socket(other, seen)
-            || may_be_database() && hosts.are_in(self.settings())
+            || provider_of(self.failing) == Some(other_inspected.id.as_str())
+            || self.reaches_socket(other, other_inspected)
+            || may_be_database() && hosts.are_in(self.mounted_files_text())
     }
 
     /// Returns true if both mount a folder in which the `other` has or had a socket. A writable
     /// folder below `/run` counts too, since it is meant for one.
-    fn reaches_socket(&self, other: &Container, seen: &Inspected) -> bool {
+    fn reaches_socket(&self, other: &Container, other_inspected: &Inspected) -> bool {
         let own = Vec::from_iter(self.failing.mounts.iter().filter_map(mounted));
-        let shared = seen.mounts.iter().filter(|mount| {
+        let shared = other_inspected.mounts.iter().filter(|mount| {
             mounted(mount).is_some_and(|data| own.iter().any(|it| it.overlaps(&data)))
         });
         shared.into_iter().any(|mount| {
             mount.writable && without_var(Path::new(&mount.destination)).starts_with("/run")
-                || socket_mounts(seen).contains(&mount)
+                || socket_mounts(other_inspected).contains(&mount)
                 || self.known(other).is_some_and(|it| it.sockets.contains(&mount.destination))
         })
     }
 
-    fn settings(&self) -> &str {
+    fn mounted_files_text(&self) -> &str {
         let binds = self.failing.mounts.iter().filter(|mount| mount.kind == "bind");
-        self.settings.get_or_init(|| mounted_text(binds))
+        self.mounted_files_text.get_or_init(|| mounted_text(binds))
     }
 }

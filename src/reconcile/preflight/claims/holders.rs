@@ -14,15 +14,15 @@ use crate::sys::net::ports::Port;
 /// The most ports that a request to the engine names.
 pub(super) const FILTERED_MAX: usize = 64;
 
-/// Returns false if it is certain that no container for which `is_wanted` is true holds one of the
-/// `claims`. True only means that the caller has to look closer.
+/// Returns false if it is certain that no selected container holds one of the `claims`. True only
+/// means that the caller has to look closer.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn may_be_held(
     clients: &Clients<'_>,
     claims: &[Claim],
-    is_wanted: impl Fn(&Container) -> bool,
+    is_selected: impl Fn(&Container) -> bool,
 ) -> Result<bool, Problem> {
     let engine = clients.engine()?;
     let (mut ports, mut data): (Vec<Port>, Vec<Data>) = Default::default();
@@ -36,7 +36,7 @@ pub fn may_be_held(
             Claim::Name(_) | Claim::Address(..) => return Ok(true),
         }
     }
-    let holds = |other: &Container| is_wanted(other) && claims.iter().any(|it| it.is_of(other));
+    let holds = |other: &Container| is_selected(other) && claims.iter().any(|it| it.is_of(other));
     Ok(ports.len() > FILTERED_MAX
         || !ports.is_empty() && engine.publishing(&ports)?.iter().any(holds)
         || mounting(clients, &data)?.iter().any(holds))

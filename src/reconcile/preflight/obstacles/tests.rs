@@ -129,7 +129,7 @@ fn impossible_actions_are_blocked() {
             desired,
             record,
             depends_on,
-            restored: None,
+            waits: None,
         };
         assert_eq!(obstacles.allow(&action), expected, "{action:?} {unmoved:?}");
     }
@@ -160,7 +160,7 @@ fn nothing_stops_for_a_one_shot_that_cannot_run() {
             desired,
             record,
             depends_on,
-            restored: None,
+            waits: None,
         };
         names(&possible(planned, &obstacles, tried, &Observed::default(), |_| true))
     };

@@ -23,17 +23,8 @@ use crate::stacks::stack::declared;
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());
-    let (contested, restored) = (&target.contested, Some(target.waits()));
-    Obstacles {
-        vetoes,
-        unmoved,
-        contested,
-        desired,
-        record,
-        depends_on,
-        restored,
-        heirs: heirs(plan),
-    }
+    let (contested, waits) = (&target.contested, Some(target.waits()));
+    Obstacles { vetoes, unmoved, contested, desired, record, depends_on, waits, heirs: heirs(plan) }
 }
 
 /// Lists the heirs, each with its orphan. An orphan is a container that git no longer declares. If

@@ -118,7 +118,7 @@ fn providers(scope: RunScope<'_>, plan: &Plan) -> Result<Vec<(String, bool)>, Pr
     let (cx, stacks) = (scope.cx, plan.target.effective_stacks());
     let preflight =
         Preflight::new(cx.clients, stacks, &plan.observation, &plan.actions, scope.top());
-    preflight.among(cx, scope.name()).providers()
+    preflight.in_pass(cx, scope.name()).providers()
 }
 
 /// Queues the partners of this run's handovers in the right order. Among the compose services that
@@ -249,7 +249,7 @@ fn exchange(
     }
     let own = PredictedRun {
         actions: actions.to_vec(),
-        made: plan.target.effective_stacks().list.clone(),
+        effective_stacks: plan.target.effective_stacks().list.clone(),
     };
     let containers = &plan.observation.containers;
     let is_theirs = |container: &_| partners::is_of_another(cx, name, container);

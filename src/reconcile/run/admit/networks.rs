@@ -7,8 +7,10 @@
 use super::blocked;
 use crate::decide::plan::{Action, ServiceKey};
 use crate::problem::Problem;
-use crate::reconcile::apply::changed_networks::changes;
-use crate::reconcile::preflight::changed_networks::{Renewal, examine, stranded};
+use crate::reconcile::apply::changed_networks::changes_topology;
+use crate::reconcile::preflight::changed_networks::{
+    Recreation, blocked_by_fixed_address, examine,
+};
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::run::plan::Plan;
@@ -47,13 +49,14 @@ pub fn on_the_way_forward(
         Preflight::new(scope.cx.clients, &target.stacks, observation, &following, scope.top());
     for (stack, desired) in target.stacks.list.iter().zip(&target.desired.stacks) {
         for network in examine(&preflight, stack, desired, &observation.record)? {
-            // `danger` is the refusal of this change, and `renew accept` stores its fingerprint.
-            // `members` are the compose services on the network that get new containers.
-            if let Renewal::Impossible(_, problem) = network.renewal
-                && observation.record.accepted.contains(&network.danger.fingerprint)
+            // `renew accept` stores the fingerprint of the refusal.
+            if let Recreation::Impossible(_, problem) = network.recreation
+                && observation.record.accepted.contains(&network.refusal.fingerprint)
             {
-                let keys =
-                    network.members.iter().map(|it| ServiceKey::new(&network.danger.project, it));
+                let keys = network
+                    .services_to_create
+                    .iter()
+                    .map(|it| ServiceKey::new(&network.refusal.project, it));
                 blocked.extend(keys.map(|key| (key, problem.clone())));
             }
         }
@@ -71,12 +74,11 @@ fn on_the_way_back(
     let preflight = Preflight::new(scope.cx.clients, stacks, observation, actions, scope.top());
     for (stack, desired) in stacks.list.iter().zip(&target.effective().stacks) {
         for network in examine(&preflight, stack, desired, &observation.record)? {
-            // `goes_back` means that a compose service on the network returns to its deployed
-            // version. The network stays as it is, which blocks only an address outside it.
-            if let Renewal::Impossible(staying, why) = &network.renewal
-                && (network.goes_back || scope.is_rollback())
+            // The network stays as it is, which blocks only an address outside it.
+            if let Recreation::Impossible(staying, why) = &network.recreation
+                && (network.returns_to_release || scope.is_rollback())
             {
-                blocked.extend(stranded(&preflight, staying, why));
+                blocked.extend(blocked_by_fixed_address(&preflight, staying, why));
             }
         }
     }
@@ -88,6 +90,6 @@ fn has_any(Plan { target, observation, actions, .. }: &Plan) -> bool {
     actions.iter().filter(|action| action.makes()).any(|action| {
         // The effective version has the deployed definition in place of each change that waits.
         let mut versions = [&target.desired, target.effective()].into_iter();
-        versions.any(|desired| changes(desired, &observation.record, &action.project))
+        versions.any(|desired| changes_topology(desired, &observation.record, &action.project))
     })
 }

@@ -15,7 +15,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::apply::sequence::blocked_by_unhealthy;
 use crate::reconcile::preflight::accepted::refuses;
 use crate::reconcile::preflight::exposure::not_accepted;
-use crate::reconcile::preflight::handover_sequence::{turns, unready};
+use crate::reconcile::preflight::handover_sequence::{inner_handovers, unready};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::preflight::{Blocked, Preflight};
 use crate::reconcile::run::images::pull_jobs;
@@ -37,7 +37,7 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
     // each change that waits. A handover is called a turn, and its receiving side the taker.
     let (remaining, effective) = (plan.remaining(tried), &plan.target.effective_stacks().list);
     let declared: &[Stack] = if scope.is_rollback() { &[] } else { &plan.target.stacks.list };
-    plan.turns = turns(effective, declared, &plan.observation, &remaining);
+    plan.turns = inner_handovers(effective, declared, &plan.observation, &remaining);
     // If the plan puts a taker off until a later run, its giver keeps the resource until then.
     let (later, now): (Vec<_>, Vec<_>) = plan.turns.iter().cloned().partition(|it| it.taker_waits);
     let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
@@ -114,7 +114,7 @@ pub fn impossible(
         scope.top(),
     );
     // Check names, images, networks, volumes, paths and ports.
-    let mut impossible = preflight.among(scope.cx, scope.name()).given(leaving).blocked()?;
+    let mut impossible = preflight.in_pass(scope.cx, scope.name()).giving_way(leaving).blocked()?;
     if !scope.is_rollback() {
         // These checks do not hold up a return to the deployed version.
         let forward: Vec<&Action> = actions.iter().filter(|a| !target.restores(&a.key())).collect();

@@ -46,7 +46,7 @@ fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     let SharedResources { mut owns, mut uses } = SharedResources::default();
     uses.insert(SUBNETS.to_owned());
     for project in target.stacks.projects() {
-        if changed_networks::changes(&target.desired, &observation.record, &project) {
+        if changed_networks::changes_topology(&target.desired, &observation.record, &project) {
             owns.insert(SUBNETS.to_owned());
         }
         owns.insert(format!("project {project}"));

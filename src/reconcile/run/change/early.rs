@@ -73,7 +73,7 @@ fn involves_others(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     let key = action.key();
     let definition = declared(&target.effective_stacks().list, &key);
-    changed_networks::changes(&target.desired, &observation.record, &action.project)
+    changed_networks::changes_topology(&target.desired, &observation.record, &action.project)
         || definition.is_some_and(|(stack, definition)| {
             !new_data(&key, stack, definition, observation).is_empty()
         })

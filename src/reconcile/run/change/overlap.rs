@@ -4,7 +4,7 @@
 
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::handover_sequence::Turn;
+use crate::reconcile::preflight::handover_sequence::InnerHandover;
 use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
 use crate::reconcile::report::{Order, ServiceReport};
 use crate::reconcile::run::plan::Plan;
@@ -18,7 +18,7 @@ pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
     actions: &[Action],
-    turns: &[Turn],
+    turns: &[InnerHandover],
     report: &mut ServiceReport,
 ) -> Result<Overlaps, Problem> {
     let check = OverlapCheck {
@@ -27,7 +27,7 @@ pub fn choose(
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),
         observation: &plan.observation,
-        turns,
+        handovers: turns,
         stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;

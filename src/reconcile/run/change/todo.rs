@@ -6,7 +6,7 @@
 //! needs such a file has to wait.
 
 use crate::decide::plan::{Action, Step};
-use crate::reconcile::preflight::handover_sequence::Turn;
+use crate::reconcile::preflight::handover_sequence::InnerHandover;
 use crate::reconcile::preflight::obstacles::possible;
 use crate::reconcile::preflight::overlap::Overlaps;
 use crate::reconcile::preflight::quorum_gate::stops;
@@ -26,7 +26,7 @@ pub struct Todo {
     /// The files of the working tree that are not as the target commit has them.
     pub unmoved: Unmoved,
     /// The handovers, in which one action takes a port, a name, an address or data from another.
-    pub turns: Vec<Turn>,
+    pub turns: Vec<InnerHandover>,
     /// Whether each `start_first` change starts first or has to stop first. Empty until the apply
     /// begins.
     pub orders: Overlaps,

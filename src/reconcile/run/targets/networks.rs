@@ -9,7 +9,7 @@ use crate::decide::plan::{Danger, Desired, ServiceKey};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::changed_networks::{find, key_of};
+use crate::reconcile::preflight::changed_networks::{find_changed, key_of};
 use crate::stacks::model::difference;
 use crate::stacks::stack::Stacks;
 
@@ -29,7 +29,7 @@ impl NetworkFacts {
         let mut all = Vec::new();
         for (stack, desired) in stacks.list.iter().zip(&desired.stacks) {
             // `danger` is the refusal, and `real` the declared network's name in the engine.
-            for (danger, real) in find(desired, record) {
+            for (danger, real) in find_changed(desired, record) {
                 // Compare git's definition of the network with a different one in the record (the
                 // state file), where each deployed compose service has its own copy.
                 let declared = stack.model().top("networks", key_of(&danger));
@@ -90,5 +90,8 @@ pub fn left_behind(
         let mut joined = observation.containers_of(key).flat_map(|it| &it.networks);
         joined.any(|it| record.pending.left_networks.get(name) == Some(&it.id))
     };
-    find(stack, record).into_iter().find(|(_, real)| is_left(real)).map(|(danger, _)| danger)
+    find_changed(stack, record)
+        .into_iter()
+        .find(|(_, real)| is_left(real))
+        .map(|(danger, _)| danger)
 }

@@ -208,8 +208,8 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
         timeout,
         soak: scope.service.verify.soak,
         lifetime: declared.map_or(Lifetime::Lasting, |declared| declared.lifetime),
-        is_none: declared.is_some_and(|declared| declared.replicas == 0),
-        must_end: false,
+        has_zero_replicas: declared.is_some_and(|declared| declared.replicas == 0),
+        is_awaited: false,
         ports: applied.initial_state.ports_of(key),
         alone_since: None,
         containers: plan
