@@ -10,7 +10,7 @@ use crate::decide::answers::{AgainstGit, CommitResult, Health, WaitsFor};
 use crate::decide::next_command::NextCommand;
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
-use crate::state::repository::head::{Duty, Head, Unnamed};
+use crate::state::repository::head::{Head, ServiceMode, Unnamed};
 use crate::state::runs::compared::{Position, Prospect};
 use crate::state::runs::running_change::RunningChange;
 use crate::text::list::join_first;
@@ -74,7 +74,7 @@ impl Verified {
             let read = ServiceAnswers::read(state, name, Some(Arc::clone(head)), now);
             let Ok((answers, record)) = read else { continue };
             // A service that was taken down is forgotten, but for its copies of data.
-            if service.duty != Duty::TakeDown || !record.commit.is_empty() {
+            if service.duty != ServiceMode::TakeDown || !record.commit.is_empty() {
                 services.push(answers);
             }
         }
@@ -163,7 +163,7 @@ fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
     }
     let read = BTreeSet::from_iter(services.iter().map(|it| &it.name));
     for (name, service) in &head.services {
-        if service.duty == Duty::Deploy && !read.contains(name) {
+        if service.duty == ServiceMode::Deploy && !read.contains(name) {
             lacks.push((Lack::Comparison, format!("the state of {name} is not known")));
         }
     }

@@ -61,10 +61,10 @@ pub(crate) struct ServiceAnswers {
     /// True if a run has changed it for the head.
     is_changed: bool,
     refusals: Vec<(ServiceKey, String)>,
-    /// The obstacles that were there before the head, each with the commit that brought it, if that is known.
-    older: BTreeMap<Option<ServiceKey>, String>,
+    /// Older than the head. Each has the commit that brought it, if that is known.
+    older_obstacles: BTreeMap<Option<ServiceKey>, String>,
     /// The [`ServiceSight::strangers`] that the last run has seen.
-    seen: BTreeSet<String>,
+    seen_strangers: BTreeSet<String>,
     /// What holds for a compose service whose containers no run has seen.
     of_unseen: Option<Position>,
     /// The compose services that may stay stopped.
@@ -142,7 +142,7 @@ impl ServiceAnswers {
                         let prospect = if may_pass { Prospect::Retried } else { Prospect::Final };
                         *position = Position::Failed(why, prospect);
                         if self.head.as_ref().is_some_and(|head| head.commit != loss.commit) {
-                            self.older.insert(Some(key.clone()), loss.commit.clone());
+                            self.older_obstacles.insert(Some(key.clone()), loss.commit.clone());
                         }
                     }
                 }
@@ -186,7 +186,7 @@ impl ServiceAnswers {
         }
         ServiceAnswers {
             name: name.to_owned(),
-            older: valid_at.map(|head| older_than(head, &compared)).unwrap_or_default(),
+            older_obstacles: valid_at.map(|head| older_than(head, &compared)).unwrap_or_default(),
             is_changed: head.as_ref().is_some_and(|head| head.commit == compared.changed_by),
             of_unseen: paused(None, pause.as_ref()),
             head,
@@ -194,7 +194,7 @@ impl ServiceAnswers {
             overrides: compared.overrides,
             written_files: compared.written_files,
             refusals: compared.refusals,
-            seen: compared.strangers,
+            seen_strangers: compared.strangers,
             orphans: compared.orphans,
             orphans_with_volume: compared.orphans_with_volume,
             left_networks: compared.left_networks,
@@ -254,17 +254,17 @@ impl ServiceAnswers {
 
     fn runs_unseen(&self, key: &ServiceKey) -> bool {
         let mut strangers = self.sight.iter().flat_map(|sight| &sight.strangers);
-        strangers.any(|(own, identity)| own == key && !self.seen.contains(identity))
+        strangers.any(|(own, identity)| own == key && !self.seen_strangers.contains(identity))
     }
 
     /// Returns true if the obstacle of a compose service was there before the head.
     pub(super) fn is_older(&self, key: Option<&ServiceKey>) -> bool {
-        self.older.contains_key(&key.cloned()) || self.older.contains_key(&None)
+        self.older_obstacles.contains_key(&key.cloned()) || self.older_obstacles.contains_key(&None)
     }
 
     /// Counts what came with an earlier `commit` as the head's own, for somebody who asks about that one.
     pub fn answer_for(&mut self, commit: &str) {
-        self.older.retain(|_, origin| !origin.starts_with(commit));
+        self.older_obstacles.retain(|_, origin| !origin.starts_with(commit));
     }
 
     /// The cause for which the change of a compose service is refused.

@@ -9,7 +9,7 @@ use super::common::command::{Args, Command, JSON, Operands, Task, Usage, VERBOSE
 use super::common::load;
 use super::common::signals::Signals;
 use super::printing::diagnostics::HOW_TO_SILENCE;
-use super::printing::group::{Detail, Item, by_cause};
+use super::printing::group::{Detail, Item, Line, by_cause};
 use super::printing::output;
 use super::printing::screen::{Screen, Tone};
 use crate::config::checks::risks;
@@ -174,25 +174,27 @@ fn text(findings: &[Finding], detail: Detail) -> String {
     let items: Vec<Item<'_>> = findings.iter().map(item).collect();
     let (screen, mut text) = (Screen::of_stdout(), String::new());
     for group in by_cause(&items, detail) {
-        let Finding { severity, check, remedy, .. } = &findings[group.first];
+        let Finding { severity, check, remedy, .. } = &findings[group.first_index];
         let lead = format!("{:<5} {check:<10} ", severity.name());
         let behind = |mark: &str, line: &str| screen.item(&format!("{mark:>0$}", lead.len()), line);
         let mut lines = String::new();
-        for (at, names) in &group.lines {
+        for Line { item_index, services: names } in &group.lines {
             let colon = if names.is_empty() { "" } else { ": " };
-            lines +=
-                &screen.item(&lead, &format!("{}{colon}{}", names.join(", "), items[*at].message));
+            lines += &screen
+                .item(&lead, &format!("{}{colon}{}", names.join(", "), items[*item_index].message));
         }
         let Some((_, resolution)) = remedy else {
             text += &lines;
             text.extend(
-                group.rest.map(|rest| behind("", &format!("and {} more like it", rest.count))),
+                group
+                    .omitted
+                    .map(|omitted| behind("", &format!("and {} more like it", omitted.count))),
             );
             continue;
         };
         text += &screen
             .paint(&lines, if *severity == Severity::Fail { Tone::Bad } else { Tone::Waiting });
-        text.extend(group.rest.map(|rest| behind("", &rest.line())));
+        text.extend(group.omitted.map(|omitted| behind("", &omitted.line())));
         text += &behind("-> ", resolution);
     }
     text

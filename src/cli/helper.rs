@@ -14,7 +14,7 @@ use crate::daemon;
 use crate::problem::Problem;
 use crate::reconcile::{HELPER_FLAG, HelperTask};
 use crate::state::runs::last_run::Runner;
-use crate::state::self_update::helper::Haste;
+use crate::state::self_update::helper::SkippedDelays;
 use crate::sys::container;
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
@@ -94,18 +94,18 @@ impl Helper<'_> {
     }
 
     fn run(&self) {
-        let haste = self.duty.haste();
+        let skipped = self.duty.haste();
         let args = SyncArgs {
             services: vec![self.service.to_owned()],
             wait: true,
-            attended: haste != Haste::None,
-            now: haste == Haste::Now,
+            attended: skipped != SkippedDelays::None,
+            now: skipped == SkippedDelays::BackOffAndWindows,
             runner: Some(Runner::Daemon),
             ..SyncArgs::default()
         };
         let passed = sync::pass(self.file, &args, &self.signals);
         let answered =
-            passed.and_then(|_| self.duty.answer(haste).map_err(|problem| vec![problem]));
+            passed.and_then(|_| self.duty.answer(skipped).map_err(|problem| vec![problem]));
         answered.err().into_iter().flatten().for_each(|problem| log::error!("{problem}"));
         notices::catch_up(self.config);
     }

@@ -234,7 +234,7 @@ fn selection(file: &ConfigFile, url: Option<&str>, args: &Args, left_out: &[Flag
         only: paths(ONLY),
         files: paths(FILE),
         profiles: args.values(PROFILE),
-        is_by_name: false,
+        is_by_file_name: false,
         command: words.join(" "),
     }
 }

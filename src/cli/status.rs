@@ -107,7 +107,7 @@ fn shown(status: &Overview, args: &Args) -> String {
     let mut screen = Screen::unwrapped_in_pipes();
     if detail == Detail::Full {
         screen.height = usize::MAX;
-    } else if detail.counts(status.services.len()) {
+    } else if detail.only_counts(status.services.len()) {
         screen.height = screen.height.min(LINES_MAX);
     }
     text::text(status, screen, detail)

@@ -132,9 +132,9 @@ impl From<&Args> for SyncArgs {
     }
 }
 
-/// Runs the command and returns the exit code. `file` is the configuration file, if there is one.
-pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 {
-    let passed = load::require(file).and_then(|file| pass(file, args, signals));
+/// Runs the command and returns the exit code.
+pub fn run(config_file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 {
+    let passed = load::require(config_file).and_then(|file| pass(file, args, signals));
     let code = match &passed {
         Ok(result) if args.dry_run => plan_code(&result.report, args),
         Ok(result) => exit_code(&result.report),
@@ -146,7 +146,7 @@ pub fn run(file: Option<&ConfigFile>, args: &SyncArgs, signals: &Signals) -> u8 
     });
     let state_dir = match &result.config {
         Some(config) => Some(config.state_dir.clone()),
-        None => file.map(|file| config::last_good::find_state_dir(&file.path)),
+        None => config_file.map(|file| config::last_good::find_state_dir(&file.path)),
     };
     let code = signals.exit_code().unwrap_or(code);
     let code = print(&result.report, result.config.as_ref(), state_dir.as_deref(), code, args);

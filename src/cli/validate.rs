@@ -18,7 +18,7 @@ use super::common::command::{Args, Command, Flag, JSON, Operands, Task, VERBOSE}
 use super::common::load::NO_CONFIG;
 use super::common::signals::Signals;
 use super::printing::diagnostics::{HOW_TO_SILENCE, Paragraph, paragraphs};
-use super::printing::group::{Detail, FEW, classes};
+use super::printing::group::{Detail, SERVICES_LISTED_MAX, partition};
 use super::printing::output::{EXIT_SETUP, exit_after};
 use super::printing::screen::Screen;
 use super::printing::table::Table;
@@ -245,12 +245,12 @@ fn select(report: &mut ValidationReport, names: &[String], file: &Path) {
     report.warnings.retain(|it| it.service.as_ref().is_none_or(|name| names.contains(name)));
 }
 
-/// Resolves one configuration file into a report. `hostnames` are those of this host.
+/// Resolves one configuration file into a report.
 pub fn report<Z: TimeZone>(
     file: &ConfigFile,
     now: DateTime<Utc>,
     zone: &Z,
-    hostnames: &[String],
+    own_hostnames: &[String],
 ) -> ValidationReport
 where
     Z::Offset: std::fmt::Display,
@@ -264,7 +264,7 @@ where
     let settings = settings::apply(&mut loaded, path);
     let mut warnings = [checked.warnings, settings.warnings].concat();
     warnings.extend(loaded.warnings.iter().cloned());
-    warnings.extend(config::unreachable_peers(&loaded, path, hostnames));
+    warnings.extend(config::unreachable_peers(&loaded, path, own_hostnames));
     warnings.extend(config::missed_windows(&loaded, path, now, zone));
     let asked = privileges::check(&loaded, path);
     warnings.extend(asked.warnings);
@@ -278,7 +278,7 @@ where
     let mut services = Vec::new();
     let details = checked.projects.into_iter().zip(asked.by_service).zip(settings.by_service);
     for (service, ((projects, asks), settings)) in loaded.config.services.iter().zip(details) {
-        let here = service.runs_on(hostnames);
+        let here = service.runs_on(own_hostnames);
         services.push(ValidatedService {
             asks,
             settings,
@@ -357,7 +357,7 @@ fn as_text(report: &ValidationReport, path: &Path, layout: Layout) -> String {
             schedules(report, layout.detail).render(layout.screen.table_width())
         );
         text.extend(
-            classes(&report.services, |a, b| a.asks == b.asks)
+            partition(&report.services, |a, b| a.asks == b.asks)
                 .iter()
                 .map(|it| asks(it, layout.screen)),
         );
@@ -376,8 +376,9 @@ fn listed_stacks(ValidationReport { services, .. }: &ValidationReport, layout: L
     if services.is_empty() {
         return String::new();
     }
+    let is_cut = layout.detail.only_counts(services.len());
     let (shown, rest) =
-        services.split_at(if layout.detail.counts(services.len()) { FEW } else { services.len() });
+        services.split_at(if is_cut { SERVICES_LISTED_MAX } else { services.len() });
     let mut text = stacks(shown).render(layout.screen.table_width());
     if !rest.is_empty() {
         text += &format!("not listed without --verbose: {} more services\n", rest.len());
@@ -430,9 +431,10 @@ fn origins(report: &ValidationReport) -> Table {
 /// A row for each schedule. Of many schedules only the first time is shown.
 fn schedules(report: &ValidationReport, detail: Detail) -> Table {
     let mut table = Table::new(&["SERVICE", "SCHEDULE", "NEXT"]);
-    let rows = classes(&report.services, |a, b| a.schedule == b.schedule);
+    let rows = partition(&report.services, |a, b| a.schedule == b.schedule);
     let fires = if detail == Detail::Brief
-        && (rows.len() > FEW || rows.len() > 1 && detail.counts(report.services.len()))
+        && (rows.len() > SERVICES_LISTED_MAX
+            || rows.len() > 1 && detail.only_counts(report.services.len()))
     {
         1
     } else {

@@ -90,17 +90,17 @@ impl EnginePoll {
         self.checked(answer.get_or_init(|| Ok(engine.image(reference)?))).cloned()
     }
 
-    /// Returns the registry's digest of a tag whose local image has the id `here`.
+    /// Returns the registry's digest of a tag.
     ///
     /// # Errors
     /// Returns the error of `ask`.
     pub fn digest(
         &self,
         image: &Named,
-        here: Option<&str>,
+        local_id: Option<&str>,
         ask: impl FnOnce() -> Result<Digest, LookupFailure>,
     ) -> Result<Digest, LookupFailure> {
-        let question = (image.clone(), here.map(str::to_owned));
+        let question = (image.clone(), local_id.map(str::to_owned));
         let answer = Arc::clone(locked(&self.digests).entry(question).or_default());
         answer.get_or_init(ask).clone()
     }

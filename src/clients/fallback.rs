@@ -54,27 +54,26 @@ pub(crate) struct Fallback {
 }
 
 impl Clients<'_> {
-    /// Asks the engine for the digest of an image, if it may know better than `own`, the error of
-    /// renew's client.
+    /// Asks the engine for the digest of an image, if it may know better than renew's own client.
     pub(super) fn ask_engine(
         &self,
         image: &Named,
-        own: RegistryError,
+        own_error: RegistryError,
     ) -> Result<Digest, LookupFailure> {
         let reach = self.registry().engine_reach(image);
         let is_final = matches!(
-            own,
+            own_error,
             RegistryError::NotFound(_)
                 | RegistryError::RateLimited { .. }
                 | RegistryError::Credentials(_)
         );
         // podman does not have this request.
         if is_final || reach == EngineReach::Nothing || self.info().is_none_or(|it| it.is_podman) {
-            return Err(own.into());
+            return Err(own_error.into());
         }
         let answer =
             if image.registry() == HUB { ask_rationed(self, image) } else { ask(self, image) };
-        answer.map_err(|engine| combine(own, engine, reach))
+        answer.map_err(|engine| combine(own_error, engine, reach))
     }
 
     /// Stores or drops the rationed digest of an image.

@@ -99,8 +99,7 @@ impl Drop for PendingLookup<'_> {
 #[derive(Debug)]
 struct CachedDigest {
     digest: Digest,
-    /// The id of the image that had the tag on this host then.
-    here: Option<String>,
+    local_id: Option<String>,
     asked: Duration,
 }
 
@@ -131,29 +130,38 @@ struct RateLimit {
 }
 
 impl ProcessCache {
-    /// Returns the digest of a tag, if it was requested less than `every` ago. `here` is the id of
-    /// the local image with that tag: if it has changed, somebody pulled, and the digest is stale.
+    /// Returns the digest of a tag, if it was requested less than `every` ago. If the id of the
+    /// local image has changed, somebody pulled, and the digest is stale.
     pub fn digest(
         &self,
         image: &str,
-        here: Option<&str>,
+        local_id: Option<&str>,
         now: Duration,
         every: Duration,
     ) -> Option<Digest> {
         let answers = locked(&self.answers);
-        let answer = answers.get(image).filter(|answer| answer.here.as_deref() == here)?;
+        let answer = answers.get(image).filter(|answer| answer.local_id.as_deref() == local_id)?;
         (now.saturating_sub(answer.asked) < every).then(|| answer.digest.clone())
     }
 
     /// Stores the digest of a tag, from a request that began at `now`.
-    pub fn store_digest(&self, image: String, here: Option<&str>, now: Duration, digest: Digest) {
+    pub fn store_digest(
+        &self,
+        image: String,
+        local_id: Option<&str>,
+        now: Duration,
+        digest: Digest,
+    ) {
         let mut answers = locked(&self.answers);
         // A slow answer must not replace a newer one from another run.
         if answers.get(&image).is_some_and(|known| known.asked > now) {
             return;
         }
         answers.retain(|_, known| now.saturating_sub(known.asked) < ANSWER_AGE_MAX);
-        answers.insert(image, CachedDigest { digest, here: here.map(str::to_owned), asked: now });
+        answers.insert(
+            image,
+            CachedDigest { digest, local_id: local_id.map(str::to_owned), asked: now },
+        );
     }
 
     /// Drops the digest of a tag that was pulled, since it may belong to an older image.
@@ -214,7 +222,7 @@ mod tests {
         let s = Duration::from_secs;
         let shared = ProcessCache::default();
         let digest = Digest::parse(&format!("sha256:{}", "a".repeat(64))).unwrap();
-        let ask = |here, now| shared.digest("r/web:1", here, s(now), s(600));
+        let ask = |local_id, now| shared.digest("r/web:1", local_id, s(now), s(600));
         assert_eq!(ask(Some("i1"), 0), None);
         shared.store_digest("r/web:1".to_owned(), Some("i1"), s(10), digest.clone());
         assert_eq!(ask(Some("i1"), 609), Some(digest.clone()));

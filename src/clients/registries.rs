@@ -34,14 +34,14 @@ pub(crate) enum Asker {
 impl Clients<'_> {
     /// Returns the digest of a tag, requested once in a pass. An answer in the process cache is
     /// used if it is younger than `every`, unless an operator triggered the run; healing uses one
-    /// of any age. `here` is the id of the local image with that tag.
+    /// of any age.
     ///
     /// # Errors
     /// Fails if the registry gives no digest.
     pub fn registry_digest(
         &self,
         image: &Named,
-        here: Option<&str>,
+        local_id: Option<&str>,
         every: Duration,
     ) -> Result<Digest, LookupFailure> {
         if let Some(known) = self.digests.borrow().get(image) {
@@ -51,7 +51,7 @@ impl Clients<'_> {
         let now = self.clock.monotonic();
         let every = if self.is_healing() { Duration::MAX } else { every };
         let known =
-            shared.and_then(|(shared, _)| shared.digest(&image.to_string(), here, now, every));
+            shared.and_then(|(shared, _)| shared.digest(&image.to_string(), local_id, now, every));
         let answer = match (known, self.round.engine_poll()) {
             (Some(digest), _) => Ok(digest),
             // A `renew sync` that heals before its splay has no cache, and must not ask either.
@@ -60,8 +60,10 @@ impl Clients<'_> {
                 resolution: "wait",
                 kind: LookupFailureKind::Unanswered,
             }),
-            (None, Some(poll)) => poll.digest(image, here, || self.ask_for_digest(image, here)),
-            (None, None) => self.ask_for_digest(image, here),
+            (None, Some(poll)) => {
+                poll.digest(image, local_id, || self.ask_for_digest(image, local_id))
+            }
+            (None, None) => self.ask_for_digest(image, local_id),
         };
         if let Err(unknown) = &answer {
             log::debug!("cannot ask the registry for {image}: {}", unknown.why);
@@ -90,11 +92,15 @@ impl Clients<'_> {
     }
 
     /// Asks a registry and its mirrors, and shares the answer.
-    fn ask_for_digest(&self, image: &Named, here: Option<&str>) -> Result<Digest, LookupFailure> {
+    fn ask_for_digest(
+        &self,
+        image: &Named,
+        local_id: Option<&str>,
+    ) -> Result<Digest, LookupFailure> {
         let now = self.clock.monotonic();
         let answer = self.request_digest(image);
         if let (Some((shared, _)), Ok(digest)) = (&self.shared, &answer) {
-            shared.store_digest(image.to_string(), here, now, digest.clone());
+            shared.store_digest(image.to_string(), local_id, now, digest.clone());
         }
         answer
     }

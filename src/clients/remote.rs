@@ -36,8 +36,7 @@ pub struct RemoteRequests {
     last: Mutex<Option<(String, RemoteAnswer)>>,
     pending: Mutex<Option<Pending>>,
     answered: Condvar,
-    /// The end of the latest answer that a pass has used.
-    used: Mutex<Option<Duration>>,
+    last_used_answer_end: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug)]
@@ -64,7 +63,7 @@ impl RemoteRequests {
 
     /// Returns true only once for the answer that `ended` at this monotonic time.
     pub(crate) fn is_first_use(&self, ended: Duration) -> bool {
-        locked(&self.used).replace(ended) != Some(ended)
+        locked(&self.last_used_answer_end).replace(ended) != Some(ended)
     }
 
     /// Starts a request, unless one is under way. Returns false if there is no thread for it.

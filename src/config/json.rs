@@ -126,14 +126,14 @@ pub fn parse(source: &str) -> Result<Node<'_>, SyntaxError> {
     build(source, &strict, raw, 0)
 }
 
-/// Builds the node of `raw`, which is a part of `strict`: the `source` as plain JSON.
+/// Builds the node of `raw`, which is a part of `plain_json`.
 fn build<'a>(
     source: &'a str,
-    strict: &str,
+    plain_json: &str,
     raw: &RawValue,
     depth: usize,
 ) -> Result<Node<'a>, SyntaxError> {
-    let offset_of = |raw: &RawValue| raw.get().as_ptr().addr() - strict.as_ptr().addr();
+    let offset_of = |raw: &RawValue| raw.get().as_ptr().addr() - plain_json.as_ptr().addr();
     let written = |raw: &RawValue| -> &'a str { &source[offset_of(raw)..][..raw.get().len()] };
     let (text, offset) = (raw.get(), offset_of(raw));
     if depth > DEPTH_MAX {
@@ -148,7 +148,7 @@ fn build<'a>(
         Some(b'"') => Value::Text(unescape(written(raw)).map_err(fail)?),
         Some(b'[') => {
             let items: Vec<&RawValue> = serde_json::from_str(text).map_err(fail)?;
-            let nodes = items.into_iter().map(|item| build(source, strict, item, depth + 1));
+            let nodes = items.into_iter().map(|item| build(source, plain_json, item, depth + 1));
             Value::List(nodes.collect::<Result<_, _>>()?)
         }
         Some(b'{') => {
@@ -158,7 +158,7 @@ fn build<'a>(
                 Ok(Member {
                     offset: offset_of(key),
                     key: unescape(written(key)).map_err(fail)?,
-                    node: build(source, strict, value, depth + 1)?,
+                    node: build(source, plain_json, value, depth + 1)?,
                 })
             });
             Value::Object(members.collect::<Result<_, _>>()?)

@@ -94,12 +94,12 @@ impl Config {
             .ok_or_else(|| self.unknown(name).unwrap_or_else(|| not_for_this_host(name)))
     }
 
-    /// Returns true if a warning is not to be shown. `service` is the one that it concerns, if any.
-    /// A warning about the host is silenced by any list.
-    pub(crate) fn acknowledges(&self, service: Option<&Service>, cause: &Cause) -> bool {
+    /// Returns true if a warning is not to be shown. A warning about the host is silenced by any
+    /// list.
+    pub(crate) fn acknowledges(&self, about_service: Option<&Service>, cause: &Cause) -> bool {
         let has_it = |service: &Service| service.acknowledge.contains(cause);
         self.acknowledge.contains(cause)
-            || service.is_some_and(has_it)
+            || about_service.is_some_and(has_it)
             || !warning::is_of_services(cause) && self.services.iter().any(has_it)
     }
 

@@ -18,8 +18,7 @@ pub struct Reader<'a, 's> {
     own: &'a Node<'a>,
     shown: String,
     defaults: Option<&'a Node<'a>>,
-    /// The prefix of the object's keys in the field table.
-    prefix: &'static str,
+    field_table_prefix: &'static str,
     /// The keys that count as absent.
     ignored: Vec<String>,
     /// The collector of errors and warnings.
@@ -58,20 +57,27 @@ impl<'a, 's> Reader<'a, 's> {
             own: root,
             shown: String::new(),
             defaults: None,
-            prefix: "",
+            field_table_prefix: "",
             ignored: Vec::new(),
             sink,
         }
     }
 
-    /// Reads one entry of a list, with `defaults` behind it. `prefix` is the list in the table.
+    /// Reads one entry of a list, with `defaults` behind it.
     pub fn of_entry(
         entry: Found<'a>,
         defaults: Option<&'a Node<'a>>,
-        prefix: &'static str,
+        field_table_prefix: &'static str,
         sink: &'s mut Sink,
     ) -> Reader<'a, 's> {
-        Reader { own: entry.node, shown: entry.path, defaults, prefix, ignored: Vec::new(), sink }
+        Reader {
+            own: entry.node,
+            shown: entry.path,
+            defaults,
+            field_table_prefix,
+            ignored: Vec::new(),
+            sink,
+        }
     }
 
     /// Lets some keys count as absent.
@@ -312,13 +318,13 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     fn kind(&self, key: &str) -> FieldType {
-        let path = format!("{}{key}", self.prefix);
+        let path = format!("{}{key}", self.field_table_prefix);
         fields::find(&path).map_or(FieldType::Text, |field| field.kind)
     }
 
     /// The default of a field as the table writes it; empty if there is none.
     pub fn preset(&self, key: &str) -> &'static str {
-        let path = format!("{}{key}", self.prefix);
+        let path = format!("{}{key}", self.field_table_prefix);
         match fields::find(&path).map(|field| field.preset) {
             Some(Preset::Is(text)) => text,
             _ => "",

@@ -24,8 +24,7 @@ pub struct RequestHead {
     /// The query, without its question mark.
     pub query: String,
     fields: Vec<(String, String)>,
-    /// The bytes that arrived together with the head.
-    rest: Vec<u8>,
+    read_with_head: Vec<u8>,
 }
 
 /// A failure to read a request.
@@ -92,7 +91,7 @@ fn parse(bytes: &[u8]) -> Result<Option<RequestHead>, RequestError> {
         length: 0,
         query: query.to_owned(),
         fields: fields.collect(),
-        rest: bytes[end..].to_vec(),
+        read_with_head: bytes[end..].to_vec(),
     };
     Ok(Some(RequestHead { length: head.content_length()?, ..head }))
 }
@@ -133,7 +132,7 @@ impl RequestHead {
             stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
             stream.flush()?;
         }
-        Ok(ExactBody(self.rest.as_slice().chain(stream).take(self.length)))
+        Ok(ExactBody(self.read_with_head.as_slice().chain(stream).take(self.length)))
     }
 
     /// Reads the body into memory.

@@ -46,7 +46,7 @@ const LIMITS: Limits = Limits {
 /// The longest body of a request, and so the longest reason for a pause.
 const BODY_BYTES_MAX: u64 = 4096;
 
-/// Listens at `path` and answers until `ending`; `listening` is called once it listens.
+/// Listens at `path` and answers until `ending`.
 ///
 /// # Errors
 /// Fails if another process listens there, or if the socket cannot be set up.
@@ -54,10 +54,10 @@ pub fn serve(
     path: &Path,
     handler: &Arc<ControlHandler>,
     ending: &StoppableWait,
-    listening: &dyn Fn(),
+    on_listening: &dyn Fn(),
 ) -> Result<(), Problem> {
     let socket = socket::Socket::listen(path)?;
-    listening();
+    on_listening();
     let handler = Arc::clone(handler);
     let serve = Arc::new(move |connection: &mut Connection| {
         if let Err(cause) = answer(connection, handler.as_ref()) {

@@ -19,8 +19,8 @@ const LOOKOUT: &str = "discover~";
 pub struct Newcomers {
     /// The services that were found while the daemon ran, and have had no run.
     names: BTreeSet<String>,
-    /// The stored catalogue as it was last read.
-    seen: Option<Stamp>,
+    /// From the last time that the stored catalogue was read.
+    catalogue_stamp: Option<Stamp>,
 }
 
 /// Returns true for a task that only looks for folders.
@@ -71,10 +71,10 @@ impl Daemon<'_> {
             return;
         }
         let stamp = Some(self.config.stored_folders().stamp());
-        if stamp == self.newcomers.seen {
+        if stamp == self.newcomers.catalogue_stamp {
             return;
         }
-        self.newcomers.seen = stamp;
+        self.newcomers.catalogue_stamp = stamp;
         if self.config.is_outdated() {
             self.set_config(Config::clone(&self.config).with_known_folders());
             self.configure(First::Scheduled);

@@ -158,7 +158,7 @@ pub(crate) fn run_with(
         shared,
         systemd: Systemd::find(),
         restarted: BTreeMap::new(),
-        moved: Arc::default(),
+        has_fetched_newer_config: Arc::default(),
         newcomers: Newcomers::default(),
         stopping: None,
         succession: None,
@@ -245,8 +245,8 @@ struct Daemon<'a> {
     systemd: Systemd,
     /// The original triggers of runs that restart because they fetched a new configuration.
     restarted: BTreeMap<String, Trigger>,
-    /// Set once a run has fetched a newer configuration than the one that the runs use.
-    moved: Arc<AtomicBool>,
+    /// Shared by all runs that use the same configuration.
+    has_fetched_newer_config: Arc<AtomicBool>,
     newcomers: Newcomers,
     stopping: Option<Shutdown>,
     /// Set once another version is to take over.
@@ -338,7 +338,7 @@ impl Daemon<'_> {
             ActiveRun { service: service.clone(), trigger, stop: stop.clone(), silence_max };
         self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
-        let moved = Arc::clone(&self.moved);
+        let moved = Arc::clone(&self.has_fetched_newer_config);
         let order = self.orders.remove(&service);
         let fault = Arc::new(AtomicBool::new(self.scheduler.heals(&service)));
         self.faults.insert(service.clone(), Arc::clone(&fault));
@@ -398,7 +398,7 @@ impl Daemon<'_> {
                 log::info!("{}: the fetch brought a new {}", service, self.reloader.path.display());
                 // `reload` logs the errors.
                 let _ = self.reload();
-                self.moved = Arc::default();
+                self.has_fetched_newer_config = Arc::default();
                 return self.start_over(service, active);
             }
             JobResult::FoldersChanged => {

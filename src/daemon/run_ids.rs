@@ -15,8 +15,7 @@ use crate::status::{LiveEnd, LiveRun, LiveService};
 /// The runs of one daemon process.
 #[derive(Debug)]
 pub struct RunTracker {
-    /// The prefix of all ids.
-    start: String,
+    id_prefix: String,
     count: u64,
     /// The runs of each service. [`RunTracker::live`] adds the name and the next tick.
     services: BTreeMap<String, LiveService>,
@@ -27,8 +26,8 @@ pub struct RunTracker {
 impl RunTracker {
     /// Creates a tracker whose ids begin with the start time, so they differ between processes.
     pub fn begin(at: DateTime<Utc>) -> RunTracker {
-        let start = at.format("%Y%m%dT%H%M%SZ").to_string();
-        RunTracker { start, count: 0, services: BTreeMap::new(), requested: BTreeMap::new() }
+        let id_prefix = at.format("%Y%m%dT%H%M%SZ").to_string();
+        RunTracker { id_prefix, count: 0, services: BTreeMap::new(), requested: BTreeMap::new() }
     }
 
     /// Tracks these services and forgets all others.
@@ -131,7 +130,7 @@ impl RunTracker {
             return id;
         }
         self.count += 1;
-        format!("{}-{}", self.start, self.count)
+        format!("{}-{}", self.id_prefix, self.count)
     }
 }
 

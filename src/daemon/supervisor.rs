@@ -36,10 +36,11 @@ pub struct Supervisor {
     threads: Vec<ComponentThread>,
     /// The setting with which each optional component was started.
     settings: BTreeMap<&'static str, String>,
-    /// The number of components started so far.
-    started: usize,
-    /// [`FIRST_TRY`] and [`LAST_WAIT`], which tests change.
-    patience: (Duration, Duration),
+    n_started: usize,
+    /// [`FIRST_TRY`], unless a test changes it.
+    start_timeout: Duration,
+    /// [`LAST_WAIT`], unless a test changes it.
+    stop_timeout: Duration,
 }
 
 struct ComponentThread {
@@ -81,8 +82,9 @@ impl Supervisor {
             pauses,
             threads: Vec::new(),
             settings: BTreeMap::new(),
-            started: 0,
-            patience: (FIRST_TRY, LAST_WAIT),
+            n_started: 0,
+            start_timeout: FIRST_TRY,
+            stop_timeout: LAST_WAIT,
         }
     }
 
@@ -102,8 +104,8 @@ impl Supervisor {
         };
         let Components { clock, known } = &self.components;
         let supervision = Supervision::begin(self.pauses, clock.monotonic());
-        let index = self.started;
-        self.started += 1;
+        let index = self.n_started;
+        self.n_started += 1;
         locked(known)
             .insert(index, Supervised { name, supervision, since: clock.now(), error: None });
         let (end, ending) = ending().map_err(fail)?;
@@ -116,7 +118,7 @@ impl Supervisor {
         });
         spawned.map_err(fail)?;
         self.threads.push(ComponentThread { name, end, gone });
-        first_result.recv_timeout(self.patience.0).ok().flatten().map_or(Ok(()), Err)
+        first_result.recv_timeout(self.start_timeout).ok().flatten().map_or(Ok(()), Err)
     }
 
     /// Keeps an optional component in step with the configuration: it runs while there is a
@@ -132,7 +134,7 @@ impl Supervisor {
         }
         self.settings.remove(name);
         for thread in self.threads.extract_if(.., |thread| thread.name == name) {
-            thread.stop(self.patience.1);
+            thread.stop(self.stop_timeout);
         }
         locked(&self.components.known).retain(|_, known| known.name != name);
         let Some(setting) = setting else { return };
@@ -145,7 +147,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.threads.drain(..).for_each(|thread| thread.stop(self.patience.1));
+        self.threads.drain(..).for_each(|thread| thread.stop(self.stop_timeout));
     }
 }
 
@@ -249,7 +251,8 @@ mod tests {
     #[test]
     fn a_component_is_restarted_after_a_failure_or_panic_and_ends_on_stop() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
-        supervisor.patience = (LONG, LONG);
+        supervisor.start_timeout = LONG;
+        supervisor.stop_timeout = LONG;
         let components = supervisor.components();
         let tries = Arc::new(AtomicUsize::new(0));
         let seen = Arc::clone(&tries);
@@ -283,7 +286,8 @@ mod tests {
     #[test]
     fn the_wait_for_a_hung_component_is_bounded() {
         let mut supervisor = Supervisor::new(Arc::new(SystemClock::default()), SHORT);
-        supervisor.patience = (LONG, Duration::ZERO);
+        supervisor.start_timeout = LONG;
+        supervisor.stop_timeout = Duration::ZERO;
         let components = supervisor.components();
         let (free, held) = channel::<()>();
         let held = Mutex::new(held);

@@ -46,11 +46,15 @@ impl Systemd {
         self.notifier.send("STOPPING=1\nSTATUS=stopped");
     }
 
-    /// Sends the status line if it has changed. `failing` names the services that have a problem.
-    pub fn set_status(&mut self, config: &Config, failing: &[&str], file_rejected: bool) {
-        let mut status = match failing.len() {
+    /// Sends the status line if it has changed.
+    pub fn set_status(&mut self, config: &Config, failing_services: &[&str], file_rejected: bool) {
+        let mut status = match failing_services.len() {
             0 => format!("{}, all well", count_services(config)),
-            bad => format!("{bad} of {} in trouble: {}", config.here().count(), failing.join(", ")),
+            bad => format!(
+                "{bad} of {} in trouble: {}",
+                config.here().count(),
+                failing_services.join(", ")
+            ),
         };
         if file_rejected {
             status.push_str("; renew.json does not load");

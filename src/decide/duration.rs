@@ -90,8 +90,11 @@ pub fn parse_ns(text: &str) -> Result<u128, BadDuration> {
 
 /// The length of a unit, in any letter case. `M` is none, since it also stands for months.
 fn nanoseconds_of(unit: &str) -> Option<u128> {
-    let is_meant = |name: &str| name.eq_ignore_ascii_case(unit) && unit != "M";
-    UNITS_NS.iter().find(|(names, _)| names.split(' ').any(is_meant)).map(|(_, unit_ns)| *unit_ns)
+    let is_this_unit = |name: &str| name.eq_ignore_ascii_case(unit) && unit != "M";
+    UNITS_NS
+        .iter()
+        .find(|(names, _)| names.split(' ').any(is_this_unit))
+        .map(|(_, unit_ns)| *unit_ns)
 }
 
 /// `number` (digits with at most one point) times `unit`, rounded down; overflow saturates.

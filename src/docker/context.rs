@@ -48,17 +48,17 @@ struct Endpoint {
     host: String,
 }
 
-/// Returns the current context: `from_env`, the value of `DOCKER_CONTEXT`, or else the one that
-/// `docker context use` wrote to `config.json`. Returns `None` for docker's default. The caller
-/// handles `DOCKER_HOST`, which overrides both.
+/// Returns the current context: that of `DOCKER_CONTEXT`, or else the one that `docker context use`
+/// wrote to `config.json`. Returns `None` for docker's default. The caller handles `DOCKER_HOST`,
+/// which overrides both.
 ///
 /// # Errors
 /// Fails if there is no such context, or it names no engine: the docker command would fail as well.
 pub fn current(
     config_dir: &Path,
-    from_env: Option<String>,
+    context_variable: Option<String>,
 ) -> Result<Option<DockerContext>, Problem> {
-    let (name, by) = match from_env.filter(|name| !name.is_empty()) {
+    let (name, by) = match context_variable.filter(|name| !name.is_empty()) {
         Some(name) => (name, "DOCKER_CONTEXT"),
         None => {
             // As in docker, an unreadable file counts as empty.

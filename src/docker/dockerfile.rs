@@ -25,8 +25,7 @@ struct Stage {
     image_at: usize,
     /// The image or stage with its variables replaced; `None` if that is not possible.
     parent: Option<String>,
-    /// True if the parent is an earlier stage.
-    continues: bool,
+    is_parent_a_stage: bool,
     name: Option<String>,
     sources: Vec<FileSource>,
 }
@@ -89,7 +88,9 @@ impl<'t> Dockerfile<'t> {
                 }
             }
             match stage.parent.as_deref() {
-                Some(parent) if stage.continues => drop(needed.insert(parent.to_lowercase())),
+                Some(parent) if stage.is_parent_a_stage => {
+                    needed.insert(parent.to_lowercase());
+                }
                 Some("scratch") => {}
                 Some(image) => bases.push(Ok(image)),
                 None => bases.push(Err(stage.from.words[stage.image_at].as_str())),
@@ -114,7 +115,7 @@ impl<'t> Dockerfile<'t> {
             let Some(other) = stage
                 .parent
                 .as_ref()
-                .filter(|_| !stage.continues)
+                .filter(|_| !stage.is_parent_a_stage)
                 .and_then(|image| others.get(image))
             else {
                 continue;
@@ -159,13 +160,18 @@ impl FileSource {
 }
 
 impl Stage {
-    /// Reads `FROM [--flag]… IMAGE [AS NAME]`, after the stages with the `earlier` names.
-    fn new(from: Instruction, arguments: &Arguments, earlier: &BTreeSet<String>) -> Option<Stage> {
+    /// Reads `FROM [--flag]… IMAGE [AS NAME]`.
+    fn new(
+        from: Instruction,
+        arguments: &Arguments,
+        earlier_stages: &BTreeSet<String>,
+    ) -> Option<Stage> {
         let image_at = (1..from.words.len()).find(|at| !from.words[*at].starts_with("--"))?;
         let parent = expand(&from.words[image_at], arguments).filter(|image| !image.is_empty());
-        let continues = parent.as_ref().is_some_and(|it| earlier.contains(&it.to_lowercase()));
+        let is_parent_a_stage =
+            parent.as_ref().is_some_and(|it| earlier_stages.contains(&it.to_lowercase()));
         let name = from.words.get(image_at + 2).map(|name| name.to_lowercase());
-        Some(Stage { from, image_at, parent, continues, name, sources: Vec::new() })
+        Some(Stage { from, image_at, parent, is_parent_a_stage, name, sources: Vec::new() })
     }
 }
 

@@ -26,23 +26,27 @@ pub(crate) struct Disk {
     pub has_images: bool,
 }
 
-/// Looks at the disks of the engine's `images`, of the state and of the clone, each once. One that cannot be
-/// measured is left out. `open` are the problems that were announced.
-pub(crate) fn disks(config: &Config, images: Option<&Path>, open: &[OpenProblem]) -> Vec<Disk> {
+/// Looks at the disks of the engine's images, of the state and of the clone, each once. One that
+/// cannot be measured is left out.
+pub(crate) fn disks(
+    config: &Config,
+    image_folder: Option<&Path>,
+    open_problems: &[OpenProblem],
+) -> Vec<Disk> {
     let (mut found, mut measured) = (Vec::new(), Vec::<&Path>::new());
-    for folder in [&*config.state_dir, &*config.repo.dir].into_iter().chain(images) {
+    for folder in [&*config.state_dir, &*config.repo.dir].into_iter().chain(image_folder) {
         let Ok(free) = free_bytes(folder) else { continue };
         if measured.iter().any(|other| is_same_disk(other, folder)) {
             continue;
         }
         measured.push(folder);
-        let has_images = images.is_some_and(|images| is_same_disk(folder, images));
+        let has_images = image_folder.is_some_and(|it| is_same_disk(folder, it));
         // The floor is meant for images. A small disk of renew's own could never keep it.
         let total = total_bytes(folder);
         let can_keep = has_images || total > config.disk_floor_bytes;
         let floor = if can_keep { config.disk_floor_bytes } else { 0 };
         let concern = Concern::of_disk(folder);
-        let was_low = open.iter().any(|it| it.concern == concern);
+        let was_low = open_problems.iter().any(|it| it.concern == concern);
         let margin = (floor / MARGIN_PARTS).max(MARGIN_BYTES_MIN);
         let margin =
             if was_low { margin.min(total.saturating_sub(floor) / MARGIN_PARTS) } else { 0 };

@@ -41,18 +41,18 @@ pub fn retry_if_stale<'a, T>(
     }
 }
 
-/// Removes the locks and unfinished objects of a git that renew started and that was killed.
-/// `since` is the time of its process record, in seconds since 1970; older files stay. The caller
-/// holds `renew.lock` and has ended that git.
-pub fn remove_leftovers(git: &Git<'_>, since: i64) {
+/// Removes the locks and unfinished objects of a git that renew started and that was killed. Files
+/// that are older than its process record stay. The caller holds `renew.lock` and has ended that
+/// git.
+pub fn remove_leftovers(git: &Git<'_>, recorded_at_unix_s: i64) {
     let mut left = lock_files(git);
     find_unfinished(git.files(), &git.common_dir().join("objects"), &mut left);
     for dir in git.module_dirs() {
         find_unfinished(git.files(), &dir.join("objects"), &mut left);
     }
     // The record is written again once the process is known; a lock may be older than that.
-    let since = since.saturating_sub(1);
-    left.retain(|path| path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= since));
+    let oldest_mtime = recorded_at_unix_s.saturating_sub(1);
+    left.retain(|path| path.symlink_metadata().is_ok_and(|meta| meta.mtime() >= oldest_mtime));
     for path in left {
         if holder_of(git, &path).is_none() && git.files().remove(&path).is_ok() {
             log::warn!("removed {}, left by a killed git process of renew", path.display());

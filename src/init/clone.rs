@@ -142,7 +142,7 @@ fn fill(git: &Git<'_>, url: &str, name: &str, draft: &mut Draft) -> Result<(), P
             .push(format!("the repository has its own {}; you may prefer it", own.display()));
     }
     let tree = Tree::of(git)?;
-    draft.selection.place_in(&tree)?;
+    draft.selection.make_relative(&tree)?;
     discover::add_services(&tree, name, draft)?;
     if draft.services.is_empty() {
         return Err(Problem::setup(

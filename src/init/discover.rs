@@ -30,8 +30,8 @@ struct ComposeFileScan<'t> {
     files: Vec<&'t PathBuf>,
     /// The files that another includes or extends, each with that one.
     parts: BTreeMap<PathBuf, &'t PathBuf>,
-    /// The files that an `include` has switched off, each with its file.
-    off: BTreeMap<&'t PathBuf, &'t PathBuf>,
+    /// Each with the file whose `include` has switched it off.
+    switched_off: BTreeMap<&'t PathBuf, &'t PathBuf>,
     deployments: Vec<Deployment>,
 }
 
@@ -44,11 +44,11 @@ enum Found {
     Nothing,
 }
 
-/// Adds a service for each stack that is meant to run. `repository` names the one in the top folder.
+/// Adds a service for each stack that is meant to run.
 ///
 /// # Errors
 /// Fails if there is none until the operator has chosen a file.
-pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<(), Problem> {
+pub fn add_services(tree: &Tree, top_service_name: &str, draft: &mut Draft) -> Result<(), Problem> {
     let scan = ComposeFileScan::new(tree, &draft.selection);
     let folders: BTreeSet<&Path> = scan.files.iter().map(|file| folder_of(file)).collect();
     let (mut explained, mut choices) = (BTreeSet::new(), BTreeMap::new());
@@ -57,7 +57,7 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
         match scan.examine(folder, &draft.selection) {
             Found::Stacks(stacks) => {
                 for stack in stacks {
-                    left_out = add(&scan, stack, repository, draft).err();
+                    left_out = add(&scan, stack, top_service_name, draft).err();
                 }
             }
             Found::LeftOut(why) => left_out = Some(why),
@@ -65,13 +65,13 @@ pub fn add_services(tree: &Tree, repository: &str, draft: &mut Draft) -> Result<
         }
         let variants = scan.variants(folder);
         let is_unused = |file: &&PathBuf| draft.files().all(|used| used != *file);
-        let may_be_meant = is_open
+        let needs_choice = is_open
             || variants.iter().all(is_unused)
                 && variants.iter().any(|it| is_called(it, PRODUCTION));
         if let Some(why) = left_out {
             draft.notes.push(format!("left out {}: {why}", shown(folder)));
             explained.insert(folder);
-        } else if may_be_meant && !variants.is_empty() {
+        } else if needs_choice && !variants.is_empty() {
             choices.insert(folder, variants);
             explained.insert(folder);
         }
@@ -174,7 +174,7 @@ fn obstacle(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Optio
         && let Some(why) =
             parts::amends(tree, service, &draft.selection).or_else(|| parts::examine(tree, service))
     {
-        if !draft.selection.names(tree, service.folder()) {
+        if !draft.selection.names_folder(tree, service.folder()) {
             return Some(why);
         }
         draft.notes.push(format!("{}: {why}", service.name));
@@ -267,7 +267,8 @@ fn add_files(scan: &ComposeFileScan<'_>, draft: &mut Draft) {
                 && !is_hidden(file)
                 && draft.selection.covers(file)
                 && !scan.files.contains(file)
-                && inactive::by_name(draft.selection.unnamed(&file.with_extension(""))).is_none()
+                && inactive::by_name(draft.selection.unnamed_part(&file.with_extension("")))
+                    .is_none()
                 && !scan.files.iter().any(|other| file.starts_with(folder_of(other)))
                 && tree.yaml(file).is_stack()
         })
@@ -323,7 +324,7 @@ impl<'t> ComposeFileScan<'t> {
         files.sort();
         files.dedup();
         let mut active = files.clone();
-        active.retain(|file| inactive::by_name(selection.unnamed(folder_of(file))).is_none());
+        active.retain(|file| inactive::by_name(selection.unnamed_part(folder_of(file))).is_none());
         let mut parts = BTreeMap::new();
         for file in &active {
             // A variant builds on the default file of its folder, which is a stack all the same.
@@ -338,7 +339,7 @@ impl<'t> ComposeFileScan<'t> {
         }
         ComposeFileScan {
             tree,
-            off: inactive::switched_off(tree, &active),
+            switched_off: inactive::switched_off(tree, &active),
             files,
             parts,
             deployments,
@@ -365,13 +366,14 @@ impl<'t> ComposeFileScan<'t> {
             return Found::Stacks(stacks);
         }
         let files = chosen.or(usual);
-        if !selection.names(self.tree, folder) {
+        if !selection.names_folder(self.tree, folder) {
             let mut own = self.files.iter().filter(|file| folder_of(file) == folder);
             let main = files.as_ref().and_then(|files| files.first());
             let whole = main.and_then(|main| self.parts.get(main));
-            let why = inactive::by_name(selection.unnamed(folder)).or_else(|| {
-                let off = main.or_else(|| own.find(|it| self.off.contains_key(**it)).copied())?;
-                let whole = self.off.get(off).filter(|_| whole.is_none())?;
+            let why = inactive::by_name(selection.unnamed_part(folder)).or_else(|| {
+                let off =
+                    main.or_else(|| own.find(|it| self.switched_off.contains_key(**it)).copied())?;
+                let whole = self.switched_off.get(off).filter(|_| whole.is_none())?;
                 Some(format!("{} does not include {}", whole.display(), off.display()))
             });
             match (why, whole) {

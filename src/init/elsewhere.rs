@@ -10,9 +10,12 @@ use crate::sys::container::{self, Access, OwnMount};
 use crate::sys::disk::fs::real;
 use crate::text::sanitize::shell_word;
 
-/// Notes those stacks, with the command that takes them over. `takeover` is the command line without the
-/// address. A host without an engine has none.
-pub(crate) fn note_other_clones(clients: &Clients<'_>, takeover: &Selection, draft: &mut Draft) {
+/// Notes those stacks, with the command that takes them over. A host without an engine has none.
+pub(crate) fn note_other_clones(
+    clients: &Clients<'_>,
+    selection_without_url: &Selection,
+    draft: &mut Draft,
+) {
     let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
     let Some((running, loaded)) = running.zip(draft.load().ok()) else { return };
     let top = real(&loaded.config.repo.dir);
@@ -20,9 +23,9 @@ pub(crate) fn note_other_clones(clients: &Clients<'_>, takeover: &Selection, dra
     for container in running.iter().filter(|it| !it.is_renew()) {
         let Some(directory) = container.working_dir.as_deref().map(Path::new) else { continue };
         let tree = draft.services.iter().find_map(|service| {
-            let is_meant = draft.projects.get(service.main()) == Some(&container.project);
+            let is_same_project = draft.projects.get(service.main()) == Some(&container.project);
             let depth = service.folder().iter().count();
-            (is_meant && directory.ends_with(service.folder()))
+            (is_same_project && directory.ends_with(service.folder()))
                 .then(|| directory.ancestors().nth(depth))?
         });
         if let Some(tree) = tree.filter(|tree| real(tree) != top) {
@@ -30,7 +33,7 @@ pub(crate) fn note_other_clones(clients: &Clients<'_>, takeover: &Selection, dra
         }
     }
     for (tree, projects) in by_tree {
-        let command = takeover.again();
+        let command = selection_without_url.command_with_replace();
         let command = match container::own() {
             Some(own) => {
                 let mount = shell_word(OwnMount::same(&tree, Access::Write).text());

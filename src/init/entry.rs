@@ -126,24 +126,28 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// A pattern for stacks that are `like` one. `mains` are the first compose files of all stacks.
+    /// A pattern for stacks that are like the `example`.
     pub fn new(
         base: &Path,
         depth: usize,
-        like: &DraftService,
+        example: &DraftService,
         layout: &Layout,
-        mains: &[PathBuf],
+        all_main_files: &[PathBuf],
     ) -> Self {
         let pattern = Pattern {
             base: base.to_path_buf(),
             depth,
-            hosts: like.hosts.clone(),
-            variable_files: like.variable_files.clone(),
+            hosts: example.hosts.clone(),
+            variable_files: example.variable_files.clone(),
             layout: layout.clone(),
             mains: Vec::new(),
             pushed: Vec::new(),
         };
-        let mains = mains.iter().filter(|main| pattern.matches(folder_of(main))).cloned().collect();
+        let mains = all_main_files
+            .iter()
+            .filter(|main| pattern.matches(folder_of(main)))
+            .cloned()
+            .collect();
         Pattern { mains, ..pattern }
     }
 

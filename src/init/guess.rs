@@ -29,13 +29,16 @@ pub(crate) fn guess_stacks(top: &Path, files: &BTreeSet<PathBuf>) -> Result<AllS
         let is_alike =
             |it: &&Path| folder_of(it) == folder_of(file) || name_of(it) == name_of(file);
         let is_apart = draft.services.iter().all(|it| !file.starts_with(it.folder()));
-        let is_meant = named.contains(&file)
+        let looks_like_stack = named.contains(&file)
             || single.iter().any(is_alike)
             || is_apart
                 && (draft.services.is_empty() || !single.is_empty())
                 && may_be_stack(&tree.text(file));
         let is_template = || tree.text(file).contains("{% ");
-        if is_meant && !is_template() && inactive::by_name(&file.with_extension("")).is_none() {
+        if looks_like_stack
+            && !is_template()
+            && inactive::by_name(&file.with_extension("")).is_none()
+        {
             found.candidates.insert(file.clone());
         }
     }

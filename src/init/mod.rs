@@ -77,7 +77,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
     };
     let git = git::open(&top, GIT_DEADLINE, clients.exec.as_ref())?;
     let tree = Tree::of(&git)?;
-    draft.selection.place_in(&tree)?;
+    draft.selection.make_relative(&tree)?;
     all.retain(|stack| stack.is_selected(&tree, &draft.selection));
     let runs_here = count_in(&all, &top) > 0;
     let usable = running::usable(all, Some(&top), draft);

@@ -94,7 +94,7 @@ impl<'d> Members<'d> {
     /// many, which is the safe side.
     fn of(tree: &Tree, service: &'d DraftService) -> Self {
         let files = service.compose_files.concat();
-        let mut projects = Vec::from_iter(hosts::meant_project(tree, service));
+        let mut projects = Vec::from_iter(hosts::intended_project(tree, service));
         if service.compose_project_name.is_none() {
             projects.push(tree.project(service.folder(), &files));
         }

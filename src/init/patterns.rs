@@ -120,7 +120,7 @@ fn fits(pattern: &Pattern, draft: &Draft) -> bool {
     let is_literal = |folder: &Path| {
         !folder.to_string_lossy().contains(['*', '?', '{', '}', '[', ']', '\\']) && !is_yaml(folder)
     };
-    (draft.selection.covers(&pattern.base) || draft.selection.is_by_name)
+    (draft.selection.covers(&pattern.base) || draft.selection.is_by_file_name)
         && !is_hidden(&pattern.base)
         && pattern.mains.iter().all(|main| is_literal(folder_of(main)))
         && pattern.mains.len() <= count * (1 + EXCLUDED_PER_STACK_MAX)

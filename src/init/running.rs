@@ -42,7 +42,7 @@ impl RunningStack {
     /// Returns false for a stack of the tree that the operator has not asked for.
     pub fn is_selected(&self, tree: &Tree, selection: &Selection) -> bool {
         let Ok(folder) = self.scope.directory.strip_prefix(&tree.top) else { return true };
-        selection.covers(folder) || selection.names(tree, folder)
+        selection.covers(folder) || selection.names_folder(tree, folder)
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Selection {
     /// The values of `--profile`.
     pub profiles: Vec<String>,
     /// True if `--only` has named the files of all folders by one name.
-    pub is_by_name: bool,
+    pub is_by_file_name: bool,
     /// The command line, to which a message adds an option.
     pub command: String,
 }
@@ -34,36 +34,44 @@ impl Selection {
     ///
     /// # Errors
     /// Fails if git has nothing at one of them.
-    pub(super) fn place_in(&mut self, tree: &Tree) -> Result<(), Problem> {
-        if let [name] = &self.only[..]
-            && !tree.files.contains(name)
-            && !name.exists()
-        {
-            let files = tree.files.iter().filter(|file| {
-                is_meant(name, file) && inactive::by_name(folder_of(file)).is_none()
-            });
-            if let files @ [_, ..] = &Vec::from_iter(files.cloned())[..] {
-                (self.only, self.is_by_name) = (files.to_vec(), true);
-            }
-        }
+    pub(super) fn make_relative(&mut self, tree: &Tree) -> Result<(), Problem> {
+        self.expand_file_name(tree);
         for path in &mut self.only {
-            let here = real(&sys::env::current_dir()).join(&*path);
-            let inside = normal(&here).strip_prefix(&tree.top).map(Path::to_path_buf).ok();
-            *path = inside.filter(|_| here.exists()).unwrap_or_else(|| normal(path));
+            *path = path_from_top(tree, path);
             if !tree.files.iter().any(|file| file.starts_with(&*path)) {
-                let files = tree.compose_files();
-                let known = files.iter().flat_map(|file| file.ancestors()).filter_map(Path::to_str);
-                return Err(unknown("--only", path, known.collect()));
+                let mut known = Vec::new();
+                for file in tree.compose_files() {
+                    known.extend(file.ancestors().filter_map(Path::to_str));
+                }
+                return Err(unknown_path("--only", path, known));
             }
         }
         for path in &mut self.files {
             *path = normal(path);
-            if !tree.files.iter().any(|file| is_meant(path, file)) {
+            if !tree.files.iter().any(|file| is_name_or_path_of(path, file)) {
                 let known = tree.compose_files().into_iter().map(|file| name_of(file));
-                return Err(unknown("--file", path, known.collect()));
+                return Err(unknown_path("--file", path, known.collect()));
             }
         }
         Ok(())
+    }
+
+    /// Replaces a single `--only` that is no path with the files of that name in all active folders.
+    fn expand_file_name(&mut self, tree: &Tree) {
+        let [name] = &self.only[..] else { return };
+        if tree.files.contains(name) || name.exists() {
+            return;
+        }
+        let mut files = Vec::new();
+        for file in &tree.files {
+            if is_name_or_path_of(name, file) && inactive::by_name(folder_of(file)).is_none() {
+                files.push(file.clone());
+            }
+        }
+        if !files.is_empty() {
+            self.only = files;
+            self.is_by_file_name = true;
+        }
     }
 
     /// Returns true if all stacks in and below a folder are asked for.
@@ -72,75 +80,106 @@ impl Selection {
     }
 
     /// The part of a folder's path that the operator has not named.
-    pub(super) fn unnamed<'p>(&self, folder: &'p Path) -> &'p Path {
-        let rests = self.only.iter().filter_map(|only| folder.strip_prefix(only).ok());
-        rests.min_by_key(|rest| rest.as_os_str().len()).unwrap_or(folder)
+    pub(super) fn unnamed_part<'p>(&self, folder: &'p Path) -> &'p Path {
+        let remainders = self.only.iter().filter_map(|only| folder.strip_prefix(only).ok());
+        remainders.min_by_key(|path| path.as_os_str().len()).unwrap_or(folder)
     }
 
     /// Returns true if `--only` names this very folder, or a file in it.
-    pub(super) fn names(&self, tree: &Tree, folder: &Path) -> bool {
-        self.only.iter().any(|only| only == folder) || !self.exact_files(tree, folder).is_empty()
+    pub(super) fn names_folder(&self, tree: &Tree, folder: &Path) -> bool {
+        self.only.iter().any(|only| only == folder)
+            || !self.files_from_only(tree, folder).is_empty()
     }
 
     /// The files that are named one by one.
     pub(super) fn named_files<'t>(&self, tree: &'t Tree) -> Vec<&'t PathBuf> {
-        let is_named = |file: &&PathBuf| {
-            self.only.contains(file)
-                || self.covers(file) && self.files.iter().any(|it| is_meant(it, file))
-        };
-        tree.files.iter().filter(is_named).collect()
+        tree.files.iter().filter(|file| self.names_file(file)).collect()
+    }
+
+    fn names_file(&self, file: &Path) -> bool {
+        if self.only.iter().any(|only| only == file) {
+            return true;
+        }
+        self.covers(file) && self.files.iter().any(|value| is_name_or_path_of(value, file))
     }
 
     /// The chosen files of a folder's stack, if there are any. Those of `--file` are laid over its
     /// default file, unless they read that themselves.
     pub(super) fn files_in(&self, tree: &Tree, folder: &Path) -> Option<Vec<PathBuf>> {
-        let exact = self.exact_files(tree, folder);
-        if !exact.is_empty() {
-            return Some(exact);
+        let from_only = self.files_from_only(tree, folder);
+        if !from_only.is_empty() {
+            return Some(from_only);
         }
-        let main = tree.default_files(folder).into_iter().next();
+        let default_file = tree.default_files(folder).into_iter().next();
         let mut files = Vec::new();
-        for wanted in &self.files {
-            let is_part = tree.files.contains(wanted) && folder_of(wanted) != Path::new("");
-            let file = if is_part { wanted.clone() } else { folder.join(name_of(wanted)) };
-            let is_new = !files.contains(&file) && main.as_ref() != Some(&file);
-            let is_here =
-                if is_part { tree.home_of(&file) == folder } else { is_meant(wanted, &file) };
-            if is_new && is_here && tree.files.contains(&file) {
+        for value in &self.files {
+            if let Some(file) = file_for_stack(tree, folder, value)
+                && !files.contains(&file)
+                && default_file.as_ref() != Some(&file)
+            {
                 files.push(file);
             }
         }
-        files.first()?;
-        let main = main.filter(|main| files.iter().all(|it| !tree.named_by(it).contains(main)));
-        Some(main.into_iter().chain(files).collect())
+        if files.is_empty() {
+            return None;
+        }
+        if let Some(default_file) = default_file
+            && !files.iter().any(|file| tree.named_by(file).contains(&default_file))
+        {
+            files.insert(0, default_file);
+        }
+        Some(files)
     }
 
-    fn exact_files(&self, tree: &Tree, folder: &Path) -> Vec<PathBuf> {
-        let files = self.only.iter().filter(|only| tree.files.contains(*only));
-        files.filter(|file| folder_of(file) == folder).cloned().collect()
+    fn files_from_only(&self, tree: &Tree, folder: &Path) -> Vec<PathBuf> {
+        let mut files = self.only.clone();
+        files.retain(|path| tree.files.contains(path) && folder_of(path) == folder);
+        files
     }
 
     /// The command line that writes the files of this one anew.
-    pub(super) fn again(&self) -> String {
+    pub(super) fn command_with_replace(&self) -> String {
         format!("{} --replace", self.command)
     }
 
     /// That command line once for each of the `values` of an option.
     pub(super) fn offer(&self, option: &str, values: &[&str]) -> String {
-        let command =
-            |value: &&str| format!("`{} {option} {} --replace`", self.command, shell_word(value));
-        let mut commands: Vec<String> = values.iter().take(OFFERS_MAX).map(command).collect();
-        commands.extend((values.len() > OFFERS_MAX).then(|| "the like".to_owned()));
+        let mut commands = Vec::new();
+        for value in values.iter().take(OFFERS_MAX) {
+            commands.push(format!("`{} {option} {} --replace`", self.command, shell_word(value)));
+        }
+        if values.len() > OFFERS_MAX {
+            commands.push("the like".to_owned());
+        }
         commands.join(" or ")
     }
 }
 
-/// Returns true if a value of `--file` means this file.
-fn is_meant(wanted: &Path, file: &Path) -> bool {
-    wanted == file || wanted == Path::new(name_of(file)) && !is_hidden(folder_of(file))
+/// A path counts from the current folder if it exists there and lies in the tree, and else from the top.
+fn path_from_top(tree: &Tree, path: &Path) -> PathBuf {
+    let absolute = real(&sys::env::current_dir()).join(path);
+    match normal(&absolute).strip_prefix(&tree.top) {
+        Ok(relative) if absolute.exists() => relative.to_path_buf(),
+        Ok(_) | Err(_) => normal(path),
+    }
 }
 
-fn unknown(option: &str, path: &Path, known: Vec<&str>) -> Problem {
+/// The file that a value of `--file` adds to the stack of a folder, if any.
+fn file_for_stack(tree: &Tree, folder: &Path, value: &Path) -> Option<PathBuf> {
+    let is_path = tree.files.contains(value) && folder_of(value) != Path::new("");
+    if is_path {
+        return (tree.home_of(value) == folder).then(|| value.to_path_buf());
+    }
+    let file = folder.join(name_of(value));
+    (is_name_or_path_of(value, &file) && tree.files.contains(&file)).then_some(file)
+}
+
+/// A bare name does not count in hidden folders.
+fn is_name_or_path_of(value: &Path, file: &Path) -> bool {
+    value == file || value == Path::new(name_of(file)) && !is_hidden(folder_of(file))
+}
+
+fn unknown_path(option: &str, path: &Path, known: Vec<&str>) -> Problem {
     let path = path.to_string_lossy();
     let resolution = match nearest(&path, known) {
         Some(near) => format!("did you mean {near}?"),

@@ -43,14 +43,15 @@ pub(super) fn outcome(status: &PendingStatus, config: &Config) -> Option<CommitS
     (is_settled || is_left).then_some(CommitState::Overtaken)
 }
 
-/// Sends each final state that `state_of` gives. A status that the forge refuses is forgotten.
+/// Sends the state of each status that has a final one. A status that the forge refuses is
+/// forgotten.
 pub(super) fn end(
     pending: &mut Vec<PendingStatus>,
     post: &Post<'_>,
-    state_of: impl Fn(&PendingStatus) -> Option<CommitState>,
+    final_state_of: impl Fn(&PendingStatus) -> Option<CommitState>,
 ) -> Result<(), Miss> {
     for status in pending.clone() {
-        let Some(state) = state_of(&status) else { continue };
+        let Some(state) = final_state_of(&status) else { continue };
         let text =
             if state == CommitState::Success { "deployed" } else { "overtaken by a later commit" };
         match post.send(&message(post.receiver.kind, &status, state, text)) {

@@ -25,7 +25,7 @@ use crate::stacks::stack::own;
 use crate::state::StateDir;
 use crate::state::runs::running_change::RunningChange;
 use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::helper::{Haste, HelperRequest, log_path, store_log};
+use crate::state::self_update::helper::{HelperRequest, SkippedDelays, log_path, store_log};
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::sys::container;
 use crate::wait::{LockWait, Resumable};
@@ -58,7 +58,7 @@ pub fn hand_over(
     let earlier =
         HelperRequest::stored(&state).filter(|it| it.work == work_hash).unwrap_or_default();
     let next_try = earlier.at + backoff::HELPER.after(earlier.tries);
-    if haste == Haste::None && (earlier.at..next_try).contains(&now) {
+    if haste == SkippedDelays::None && (earlier.at..next_try).contains(&now) {
         return match earlier.is_answered {
             true => skip(
                 "two helpers have left this work undone, and the next one starts after a pause",
@@ -82,11 +82,11 @@ pub fn hand_over(
     }
 }
 
-fn haste_of(urgency: Urgency) -> Haste {
+fn haste_of(urgency: Urgency) -> SkippedDelays {
     match urgency.asked_at {
-        _ if urgency.ignores_windows => Haste::Now,
-        Some(_) => Haste::Asked,
-        None => Haste::None,
+        _ if urgency.ignores_windows => SkippedDelays::BackOffAndWindows,
+        Some(_) => SkippedDelays::BackOff,
+        None => SkippedDelays::None,
     }
 }
 
@@ -116,7 +116,7 @@ pub fn give_way(clients: &Clients<'_>, config: &Config, service: &Service) -> Re
     if is_alive && helper.restart_count < RESTARTS_MAX {
         // A person's sync is passed on.
         let haste = haste_of(clients.urgency);
-        if haste != Haste::None {
+        if haste != SkippedDelays::None {
             HelperRequest { haste, ..request.clone() }.store(&state)?;
         }
         return Err(at_work(&request));

@@ -24,7 +24,7 @@ const BASE64_CHARS_MIN: usize = 6;
 struct Reading {
     bytes: Vec<u8>,
     /// The offset of each byte in the original text, followed by the length of that text.
-    from: Vec<usize>,
+    offsets: Vec<usize>,
 }
 
 /// The value of an escape sequence.
@@ -76,7 +76,7 @@ pub(super) fn cover(text: &str, mut places: Vec<Range<usize>>) -> String {
 
 fn readings(text: &str) -> Vec<Reading> {
     let mut all =
-        vec![Reading { bytes: text.as_bytes().to_vec(), from: (0..=text.len()).collect() }];
+        vec![Reading { bytes: text.as_bytes().to_vec(), offsets: (0..=text.len()).collect() }];
     let most = if text.len() > SHORT_BYTES_MAX { READINGS_OF_LONG_MAX } else { READINGS_MAX };
     let mut at = 0;
     while at < all.len() && all.len() < most {
@@ -103,27 +103,27 @@ impl Reading {
             is_other |= found.is_some();
             let (meaning, length) = found.unwrap_or((Meaning::Byte(*byte), 1));
             match meaning {
-                Meaning::Byte(byte) => next.push(&[byte], self.from[at]),
+                Meaning::Byte(byte) => next.push(&[byte], self.offsets[at]),
                 Meaning::Char(c) => {
-                    next.push(c.encode_utf8(&mut [0; 4]).as_bytes(), self.from[at]);
+                    next.push(c.encode_utf8(&mut [0; 4]).as_bytes(), self.offsets[at]);
                 }
             }
             at += length;
         }
-        next.from.extend(self.from.last());
+        next.offsets.extend(self.offsets.last());
         is_other.then_some(next)
     }
 
-    fn push(&mut self, bytes: &[u8], from: usize) {
+    fn push(&mut self, bytes: &[u8], offset: usize) {
         self.bytes.extend_from_slice(bytes);
-        self.from.extend(bytes.iter().map(|_| from));
+        self.offsets.extend(bytes.iter().map(|_| offset));
     }
 
     /// Maps a range of decoded bytes to the original text, extended to whole sequences.
     fn place(&self, bytes: Range<usize>) -> Range<usize> {
-        let last = self.from[bytes.end - 1];
-        let next = self.from[bytes.end..].iter().find(|from| **from > last);
-        self.from[bytes.start]..next.copied().unwrap_or(last)
+        let last = self.offsets[bytes.end - 1];
+        let next = self.offsets[bytes.end..].iter().find(|offset| **offset > last);
+        self.offsets[bytes.start]..next.copied().unwrap_or(last)
     }
 
     fn find(&self, value: &str, places: &mut Vec<Range<usize>>) {

@@ -116,28 +116,36 @@ impl Images {
         self.fetched.get(image).is_none_or(|last| last.is_past(period, now))
     }
 
-    /// Returns true during the back-off after the registry announced the digest `meant` and
-    /// delivered the image `here`, as a lagging cache does.
-    pub fn is_withheld(&self, image: &str, meant: &str, here: &str, now: DateTime<Utc>) -> bool {
+    /// Returns true during the back-off after the registry announced one digest and delivered
+    /// another image, as a lagging cache does.
+    pub fn is_withheld(
+        &self,
+        image: &str,
+        announced_digest: &str,
+        local_id: &str,
+        now: DateTime<Utc>,
+    ) -> bool {
         self.fetched.get(image).is_some_and(|last| {
-            let same = last.id == here && last.withheld.as_deref() == Some(meant);
+            let same = last.id == local_id && last.withheld.as_deref() == Some(announced_digest);
             same && !last.is_past(STALE.after(last.times), now)
         })
     }
 
-    /// Records a pull that left the image `id`. `withheld` is the digest it failed to bring.
+    /// Records a pull that left the image `id`.
     pub fn record_pull(
         &mut self,
         image: &str,
         id: &str,
-        withheld: Option<String>,
+        undelivered_digest: Option<String>,
         now: DateTime<Utc>,
     ) {
-        let last =
-            self.fetched.get(image).filter(|last| last.id == id && last.withheld == withheld);
+        let last = self
+            .fetched
+            .get(image)
+            .filter(|last| last.id == id && last.withheld == undelivered_digest);
         let before = last.map_or(0, |last| last.times);
-        let times = withheld.as_ref().map_or(0, |_| before.saturating_add(1));
-        let fetched = LastPull { at: now, id: id.to_owned(), withheld, times };
+        let times = undelivered_digest.as_ref().map_or(0, |_| before.saturating_add(1));
+        let fetched = LastPull { at: now, id: id.to_owned(), withheld: undelivered_digest, times };
         self.fetched.insert(image.to_owned(), fetched);
     }
 
@@ -260,8 +268,9 @@ mod tests {
     fn an_undelivered_image_is_retried_after_a_delay_or_for_a_new_digest() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let mut images = Images::default();
-        let withheld =
-            |images: &Images, meant, here, now| images.is_withheld("w:1", meant, here, at(now));
+        let withheld = |images: &Images, announced, local_id, now| {
+            images.is_withheld("w:1", announced, local_id, at(now))
+        };
         assert!(!withheld(&images, "w@2", "i1", 0));
         images.record_pull("w:1", "i1", Some("w@2".to_owned()), at(0));
         assert!(withheld(&images, "w@2", "i1", 0) && withheld(&images, "w@2", "i1", 9));

@@ -58,13 +58,13 @@ pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) ->
     former_with_heirs(state, path, entries, &BTreeMap::new())
 }
 
-/// The same, where the `heirs` are known to continue a service, each with its name. An heir takes
-/// that state even if an earlier service of its own name has left some behind.
+/// The same, where some services are known to be the heirs of others. An heir takes that state even
+/// if an earlier service of its own name has left some behind.
 pub(crate) fn former_with_heirs(
     state: &StateDir,
     path: &Path,
     entries: &ComposeFilesByService,
-    heirs: &BTreeMap<String, String>,
+    old_name_by_heir: &BTreeMap<String, String>,
 ) -> FormerServices {
     let mut configs = File::load_or_default(&state.root().join(NAME)).configs;
     let known = configs.remove(path).unwrap_or_default();
@@ -80,7 +80,7 @@ pub(crate) fn former_with_heirs(
     for (new, files) in entries {
         let is_unused = !known.contains(new) && !state.record_path(new).exists();
         let mut earlier =
-            former.removed.iter().filter(|old| is_unused || heirs.get(new) == Some(old));
+            former.removed.iter().filter(|old| is_unused || old_name_by_heir.get(new) == Some(old));
         if let Some(old) = earlier.find(|old| uses_all(state, old, files)).cloned() {
             former.removed.remove(&old);
             former.renamed.insert(new.clone(), old);

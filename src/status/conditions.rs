@@ -38,21 +38,20 @@ pub(crate) struct Condition {
 pub(crate) struct Conditions(Vec<Condition>);
 
 impl Conditions {
-    /// Lists those of a `status`. `stored` has the problems that were read beside it, and `silence` the reason
-    /// why the engine has not answered.
+    /// Lists those of a `status`.
     pub fn of(
         status: &HostStatus,
-        stored: &[(Kind, Attention)],
-        silence: Option<&Problem>,
+        stored_problems: &[(Kind, Attention)],
+        engine_error: Option<&Problem>,
     ) -> Conditions {
-        let have_runs_stopped = stored.iter().any(|(kind, _)| *kind == Kind::NotRunning);
-        let at = Circumstances { status, silence, have_runs_stopped };
+        let have_runs_stopped = stored_problems.iter().any(|(kind, _)| *kind == Kind::NotRunning);
+        let at = Circumstances { status, engine_error, have_runs_stopped };
         let mut all = Conditions::default();
         // Neighbouring rows about services are applied to one service after the other.
         for rows in TABLE.chunk_by(|one, next| one.is_of_services() && next.is_of_services()) {
             match rows[0].finder {
                 Finder::Stored => {
-                    let own = stored.iter().filter(|(kind, _)| *kind == rows[0].kind);
+                    let own = stored_problems.iter().filter(|(kind, _)| *kind == rows[0].kind);
                     all.add(&rows[0], own.map(|(_, words)| words.clone()));
                 }
                 Finder::Host(find) => all.add(&rows[0], find(&at)),

@@ -36,10 +36,8 @@ pub(crate) struct HostScan<'c> {
     pub config: &'c Config,
     /// Its lists of conditions are still empty.
     pub status: HostStatus,
-    /// The problems that were read beside it.
-    stored: Vec<(Kind, Attention)>,
-    /// The reason why the engine has not answered.
-    silence: Option<Problem>,
+    stored_problems: Vec<(Kind, Attention)>,
+    engine_error: Option<Problem>,
 }
 
 /// A status with the conditions from which its lists were filtered.
@@ -61,7 +59,7 @@ impl<'c> HostScan<'c> {
     pub fn read(config: &'c Config, now: DateTime<Utc>, live: Option<Live>) -> HostScan<'c> {
         let booted_at = marks::booted_at(now);
         let status = HostStatus { at: now, booted_at, live, ..HostStatus::default() };
-        let mut scan = HostScan { config, status, stored: Vec::new(), silence: None };
+        let mut scan = HostScan { config, status, stored_problems: Vec::new(), engine_error: None };
         scan.add(Kind::TimeZone, bad_time_zone());
         scan.add(Kind::Disk, unwritable_disks(config));
         scan.add(Kind::Risk, risks::list(config).into_iter().map(|(_, risk)| risk.into()));
@@ -136,20 +134,21 @@ impl<'c> HostScan<'c> {
 
     /// Adds problems of one kind.
     pub fn add(&mut self, kind: Kind, found: impl IntoIterator<Item = Attention>) {
-        self.stored.extend(found.into_iter().map(|words| (kind, words)));
+        self.stored_problems.extend(found.into_iter().map(|words| (kind, words)));
     }
 
     /// Keeps only the named services, and what concerns them or the whole host. No name means all.
     pub fn select(&mut self, names: &[String]) {
         if !names.is_empty() {
             self.status.select(names);
-            self.stored.retain(|(_, it)| it.service.as_ref().is_none_or(|it| names.contains(it)));
+            self.stored_problems
+                .retain(|(_, it)| it.service.as_ref().is_none_or(|it| names.contains(it)));
         }
     }
 
     /// Adds a `poll` of the engine. The health of a service that it lacks stays unknown.
     pub fn see(&mut self, poll: Result<&EngineSight, &Problem>) {
-        self.silence = poll.err().cloned();
+        self.engine_error = poll.err().cloned();
         for index in 0..self.status.services.len() {
             let service = &mut self.status.services[index];
             service.answers.sight = poll.ok().and_then(|sight| sight.get(&service.name).cloned());
@@ -163,8 +162,8 @@ impl<'c> HostScan<'c> {
 
     /// Judges the facts.
     pub fn overview(self) -> Overview {
-        let HostScan { config, mut status, stored, silence } = self;
-        let mut conditions = Conditions::of(&status, &stored, silence.as_ref());
+        let HostScan { config, mut status, stored_problems, engine_error } = self;
+        let mut conditions = Conditions::of(&status, &stored_problems, engine_error.as_ref());
         conditions.silence(|it| config.acknowledges_key(it.service.as_deref(), &it.reason));
         let words = |condition: &Condition| condition.words.clone();
         status.needs_human = conditions.needs_human().map(words).collect();

@@ -262,8 +262,8 @@ impl OwnContainer {
         format!("{} -w {} {}", words.join(" "), shell_word(&self.working_dir), self.image)
     }
 
-    /// `disk` is the place of a mount of the host over the path, which the container lacks.
-    fn sight(&self, path: &Path, disk: Option<&Path>) -> Sight {
+    /// The host may have mounted a disk over the path, which the container lacks.
+    fn sight(&self, path: &Path, covering_mount: Option<&Path>) -> Sight {
         let around = self
             .mounts
             .iter()
@@ -274,7 +274,7 @@ impl OwnContainer {
         if real(&mount.on_host) != real(&mount.inside) {
             return Sight::Other(mount.on_host.iter().chain(rest).collect());
         }
-        disk.map_or(Sight::Same(mount.access), |place| Sight::Covered(place.to_owned()))
+        covering_mount.map_or(Sight::Same(mount.access), |place| Sight::Covered(place.to_owned()))
     }
 }
 
@@ -340,10 +340,12 @@ pub(crate) fn is_helper() -> bool {
     own().is_some_and(|own| own.is_helper)
 }
 
-/// Keeps the first answer to `ask`, which gets the id of the container.
-pub(crate) fn learn<E>(ask: impl FnOnce(&str) -> Result<Option<OwnContainer>, E>) -> Result<(), E> {
+/// Keeps the first answer of `inspect_by_id` about this container.
+pub(crate) fn learn<E>(
+    inspect_by_id: impl FnOnce(&str) -> Result<Option<OwnContainer>, E>,
+) -> Result<(), E> {
     if let (Some(id), None) = (id(), OWN.get()) {
-        let answer = ask(id)?;
+        let answer = inspect_by_id(id)?;
         OWN.get_or_init(|| answer);
     }
     Ok(())

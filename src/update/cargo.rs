@@ -30,12 +30,12 @@ pub fn toolchain(exec: &dyn Exec) -> Result<Version, Problem> {
     version_of("rustc", exec)
 }
 
-/// Builds `version` below `scratch`, and returns the binary. `record` names the build meanwhile.
+/// Builds `version` below `scratch`, and returns the binary.
 pub(super) fn build(
     source: &str,
     version: &Version,
     scratch: &Path,
-    record: PathBuf,
+    child_record: PathBuf,
     exec: &dyn Exec,
 ) -> Result<Vec<u8>, Problem> {
     // Cargo builds from a clone, because it takes neither a path nor `user@host:path`.
@@ -64,7 +64,7 @@ pub(super) fn build(
         .env("CARGO_NET_GIT_FETCH_WITH_CLI", "true")
         .env("GIT_TERMINAL_PROMPT", "0");
     log::info!("building renew {version} with Rust {rust}");
-    match exec.run(&Job { record: Some(record), ..job }) {
+    match exec.run(&Job { record: Some(child_record), ..job }) {
         Ok(done) if done.ok() => read_bounded(&scratch.join("bin/renew"), BINARY_BYTES_MAX)
             .map_err(|cause| failed(format!("bin/renew: {cause}"))),
         Ok(done) => Err(failed(first_error(&done))),

@@ -35,14 +35,18 @@ pub struct Download {
 }
 
 impl Download {
-    /// Downloads a version from the address in `template`, unless `cancel` is set first. A request
-    /// over TCP cannot be cancelled, so its thread is then left to the end of the process.
-    pub fn get(template: &str, version: &Version, cancel: &Cancel) -> Result<Download, Problem> {
+    /// Downloads a version from its address, unless `cancel` is set first. A request over TCP
+    /// cannot be cancelled, so its thread is then left to the end of the process.
+    pub fn get(
+        url_template: &str,
+        version: &Version,
+        cancel: &Cancel,
+    ) -> Result<Download, Problem> {
         let (sender, receiver) = mpsc::channel();
-        let (own_template, own_version) = (template.to_owned(), version.clone());
+        let (own_template, own_version) = (url_template.to_owned(), version.clone());
         let fetch = move || sender.send(Download::fetch(&own_template, &own_version)).is_ok();
         if thread::Builder::new().spawn(fetch).is_err() {
-            return Download::fetch(template, version);
+            return Download::fetch(url_template, version);
         }
         loop {
             match receiver.recv_timeout(CANCEL_CHECK) {

@@ -55,7 +55,7 @@ pub fn own(slots: &Slots) -> Option<&Trial> {
     slots.trial.as_ref().filter(|trial| trial.process == Some(ChildRecord::own()))
 }
 
-/// Judges a daemon. `spent` is the age of the whole trial.
+/// Judges a daemon.
 ///
 /// # Errors
 /// Fails if `slots.json` cannot be written.
@@ -63,11 +63,11 @@ pub fn judge_daemon(
     updater: &Updater<'_>,
     trial: &Trial,
     evidence: &TrialEvidence,
-    spent: Duration,
+    trial_age: Duration,
 ) -> Result<(), Problem> {
     let ran = evidence.runs.keys().cloned().collect();
     let missing = find_fault(updater, trial, evidence).or_else(|| find_unproven(updater, &ran));
-    conclude(updater, Trial { missing, spent_s: spent.as_secs(), ..trial.clone() })
+    conclude(updater, Trial { missing, spent_s: trial_age.as_secs(), ..trial.clone() })
 }
 
 /// Judges a `renew sync` at its end. One without a fault gets its try back.
@@ -99,16 +99,15 @@ pub fn judge_sync(updater: &Updater<'_>, evidence: &TrialEvidence) -> Result<(),
     conclude(updater, trial)
 }
 
-/// Gives the try back after an end that is no fault of this version. `spent` is the age of the
-/// whole trial.
+/// Gives the try back after an end that is no fault of this version.
 ///
 /// # Errors
 /// Fails if `slots.json` cannot be written.
-pub fn refund(dir: &SlotDir, spent: Duration) -> Result<(), Problem> {
+pub fn refund(dir: &SlotDir, trial_age: Duration) -> Result<(), Problem> {
     dir.change(|slots| {
         if let Some(trial) = own(slots) {
             let tries = TRIES.min(trial.tries.saturating_add(1));
-            slots.trial = Some(Trial { tries, spent_s: spent.as_secs(), ..trial.clone() });
+            slots.trial = Some(Trial { tries, spent_s: trial_age.as_secs(), ..trial.clone() });
         }
     })
 }

@@ -73,7 +73,8 @@ pub fn parse(
             other => {
                 let options = command.map(|command| command.options).unwrap_or_default();
                 let Some(flag) = find_option(options, &other) else {
-                    return Err(unexpected(&other, args.command, options, commands));
+                    let name = Some(args.command).filter(|name| !name.is_empty());
+                    return Err(unexpected(&other, name, options, commands));
                 };
                 args.options.push((flag, value(&mut parser, flag)?.map(utf8).transpose()?));
             }
@@ -122,8 +123,13 @@ fn utf8(word: OsString) -> Usage<String> {
     word.string().map_err(|error| error.to_string())
 }
 
-/// The message for an argument that is not among `options`. `command` is empty if none came yet.
-fn unexpected(arg: &Arg<'_>, command: &str, options: &[Flag], commands: &[Command]) -> String {
+/// The message for an argument that is not among `options`.
+fn unexpected(
+    arg: &Arg<'_>,
+    command: Option<&str>,
+    options: &[Flag],
+    commands: &[Command],
+) -> String {
     let typed = match arg {
         Arg::Short(letter) => format!("-{letter}"),
         Arg::Long(word) => format!("--{word}"),
@@ -132,7 +138,7 @@ fn unexpected(arg: &Arg<'_>, command: &str, options: &[Flag], commands: &[Comman
     let shown = one_line(&typed);
     let hint =
         did_you_mean(nearest(&typed, options.iter().chain(GLOBAL_OPTIONS).map(|flag| flag.name)));
-    if !command.is_empty() {
+    if let Some(command) = command {
         return format!("`{command}` takes no {shown}{hint}");
     }
     let mut takers = commands.iter().filter(|command| find_option(command.options, arg).is_some());

@@ -1,6 +1,6 @@
 //! Words the errors and warnings of a configuration file, grouped by cause.
 
-use super::group::{Detail, Item, by_cause};
+use super::group::{Detail, Item, Line, by_cause};
 use super::untrusted_text::one_line;
 use crate::config::Diagnostic;
 
@@ -24,13 +24,14 @@ pub fn paragraphs(findings: &[Diagnostic], detail: Detail) -> Vec<Paragraph<'_>>
     let mut paragraphs = Vec::new();
     for group in by_cause(&items, detail) {
         let mut headlines = Vec::new();
-        for (at, names) in &group.lines {
+        for Line { item_index, services: names } in &group.lines {
             let service = (!names.is_empty()).then(|| names.join(", "));
-            let finding = Diagnostic { service, ..findings[*at].clone() };
+            let finding = Diagnostic { service, ..findings[*item_index].clone() };
             let key = finding.reason.as_deref().map(|key| key_behind(&finding.message, key));
             headlines.push(one_line(&finding.headline()) + &key.unwrap_or_default());
         }
-        let (rest, hint) = (group.rest.map(|rest| rest.line()), items[group.first].remedy);
+        let (rest, hint) =
+            (group.omitted.map(|omitted| omitted.line()), items[group.first_index].remedy);
         paragraphs.push(Paragraph { headlines, rest, hint });
     }
     paragraphs

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cli::common::command::{Args, VERBOSE};
 
 /// Up to this many services are listed one by one.
-pub const FEW: usize = 4;
+pub const SERVICES_LISTED_MAX: usize = 4;
 /// Up to this many services are listed although all is well with them.
-const WELL_MAX: usize = 12;
+const GOOD_SERVICES_LISTED_MAX: usize = 12;
 /// Up to this many lines of one kind are listed, if they concern few services.
-const LINES_MAX: usize = 20;
+const LINES_LISTED_MAX: usize = 20;
 
 /// The treatment of findings that repeat.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -30,19 +30,21 @@ impl From<&Args> for Detail {
 
 impl Detail {
     /// Returns true if so many services are counted instead of listed, where all is well with them.
-    pub fn counts(self, services: usize) -> bool {
-        self == Detail::Brief && services > WELL_MAX
+    pub fn only_counts(self, n_services: usize) -> bool {
+        self == Detail::Brief && n_services > GOOD_SERVICES_LISTED_MAX
     }
 
     /// Returns true if so many lines about so many services are not listed one by one.
-    pub fn folds(self, services: usize, lines: usize) -> bool {
-        self == Detail::Brief && (services > FEW || lines > LINES_MAX)
+    pub fn folds(self, n_services: usize, n_lines: usize) -> bool {
+        self == Detail::Brief && (n_services > SERVICES_LISTED_MAX || n_lines > LINES_LISTED_MAX)
     }
 }
 
 /// The explanations that a view has given for the compose services of one service.
 #[derive(Default)]
-pub struct Explained(BTreeMap<String, String>);
+pub struct Explained {
+    first_service_by_detail: BTreeMap<String, String>,
+}
 
 impl Explained {
     /// A shorter text is read faster than a reference to it.
@@ -50,7 +52,10 @@ impl Explained {
 
     /// Returns the `detail` of a compose service, or names the one for which it stands above.
     pub fn once(&mut self, compose_service: &str, detail: &str) -> String {
-        let first = self.0.entry(detail.to_owned()).or_insert_with(|| compose_service.to_owned());
+        let first = self
+            .first_service_by_detail
+            .entry(detail.to_owned())
+            .or_insert_with(|| compose_service.to_owned());
         match *first != compose_service && detail.len() >= Self::BYTES_MIN {
             true => format!("the same as for {first}"),
             false => detail.to_owned(),
@@ -74,69 +79,93 @@ pub struct Item<'a> {
 /// Findings with one cause and one remedy.
 #[derive(Debug)]
 pub struct Group<'a> {
-    /// The index of its first item, whose remedy is that of all.
-    pub first: usize,
-    /// Each message that is shown: the index of its first item, and the services that have it.
-    pub lines: Vec<(usize, Vec<&'a str>)>,
-    /// The items that are not shown.
-    pub rest: Option<Rest<'a>>,
+    /// Its remedy is that of all.
+    pub first_index: usize,
+    pub lines: Vec<Line<'a>>,
+    pub omitted: Option<OmittedItems<'a>>,
+}
+
+/// A message that is shown once for all services that have it.
+#[derive(Debug)]
+pub struct Line<'a> {
+    pub item_index: usize,
+    pub services: Vec<&'a str>,
 }
 
 /// The items for which the first of a group stands.
 #[derive(Debug)]
-pub struct Rest<'a> {
-    /// Their number.
+pub struct OmittedItems<'a> {
     pub count: usize,
     services: Vec<&'a str>,
-    is_identical: bool,
+    are_same_as_first: bool,
 }
 
-impl Rest<'_> {
+impl OmittedItems<'_> {
     /// The line that counts them and names their services.
     pub fn line(&self) -> String {
         let place = if self.services.is_empty() { "" } else { ", in " };
-        let flag = if self.is_identical { "" } else { " (--verbose shows each)" };
+        let flag = if self.are_same_as_first { "" } else { " (--verbose shows each)" };
         format!("and {} more like it{flag}{place}{}", self.count, self.services.join(", "))
     }
 }
 
 /// Groups `items` in the order in which their causes first appear.
 pub fn by_cause<'a>(items: &[Item<'a>], detail: Detail) -> Vec<Group<'a>> {
-    let same_cause = |a: usize, b: usize| items[a].cause == items[b].cause;
-    let by_remedy =
-        classes(0..items.len(), |&a, &b| same_cause(a, b) && items[a].remedy == items[b].remedy);
-    // A remedy that only one service has differs from the others by the paths of that service.
-    let is_own = |all: &[usize]| all.iter().all(|&at| items[at].service == items[all[0]].service);
+    let by_remedy = partition(0..items.len(), |&a, &b| {
+        items[a].cause == items[b].cause && items[a].remedy == items[b].remedy
+    });
+    let foldable_sets =
+        partition(by_remedy, |a, b| detail == Detail::Brief && may_fold_together(items, a, b));
     let mut groups = Vec::new();
-    for kind in classes(by_remedy, |a, b| {
-        detail == Detail::Brief && same_cause(a[0], b[0]) && is_own(a) && is_own(b)
-    }) {
-        let all = kind.concat();
-        if detail.folds(services(items, &all).len(), all.len()) {
-            groups.push(folded(items, all[0], &all[1..]));
-        } else {
-            groups.extend(kind.iter().map(|of_remedy| listed(items, of_remedy)));
+    for foldable in foldable_sets {
+        let indices = foldable.concat();
+        if detail.folds(services_of(items, &indices).len(), indices.len()) {
+            groups.push(folded_group(items, indices[0], &indices[1..]));
+            continue;
+        }
+        for same_remedy in &foldable {
+            groups.push(listed_group(items, same_remedy));
         }
     }
     groups
 }
 
-fn listed<'a>(items: &[Item<'a>], all: &[usize]) -> Group<'a> {
-    let by_message = classes(all.iter().copied(), |&a, &b| items[a].message == items[b].message);
-    let lines = by_message.iter().map(|same| (same[0], services(items, same))).collect();
-    Group { first: all[0], lines, rest: None }
+/// A remedy that only one service has differs from the others by the paths of that service.
+fn may_fold_together(items: &[Item<'_>], indices: &[usize], other_indices: &[usize]) -> bool {
+    items[indices[0]].cause == items[other_indices[0]].cause
+        && are_of_one_service(items, indices)
+        && are_of_one_service(items, other_indices)
 }
 
-fn folded<'a>(items: &[Item<'a>], first: usize, others: &[usize]) -> Group<'a> {
-    let Item { message, remedy, .. } = &items[first];
-    let is_identical =
-        others.iter().all(|&at| items[at].message == *message && items[at].remedy == *remedy);
-    let rest = Rest { count: others.len(), services: services(items, others), is_identical };
-    Group { rest: Some(rest), ..listed(items, &[first]) }
+fn are_of_one_service(items: &[Item<'_>], indices: &[usize]) -> bool {
+    indices.iter().all(|&index| items[index].service == items[indices[0]].service)
 }
 
-fn services<'a>(items: &[Item<'a>], all: &[usize]) -> Vec<&'a str> {
-    distinct(all.iter().filter_map(|&at| items[at].service).collect())
+fn listed_group<'a>(items: &[Item<'a>], indices: &[usize]) -> Group<'a> {
+    let by_message =
+        partition(indices.iter().copied(), |&a, &b| items[a].message == items[b].message);
+    let mut lines = Vec::new();
+    for same_message in by_message {
+        let services = services_of(items, &same_message);
+        lines.push(Line { item_index: same_message[0], services });
+    }
+    Group { first_index: indices[0], lines, omitted: None }
+}
+
+fn folded_group<'a>(items: &[Item<'a>], first_index: usize, other_indices: &[usize]) -> Group<'a> {
+    let first = &items[first_index];
+    let mut others = other_indices.iter().map(|&index| &items[index]);
+    let omitted = OmittedItems {
+        count: other_indices.len(),
+        services: services_of(items, other_indices),
+        are_same_as_first: others
+            .all(|it| it.message == first.message && it.remedy == first.remedy),
+    };
+    Group { omitted: Some(omitted), ..listed_group(items, &[first_index]) }
+}
+
+fn services_of<'a>(items: &[Item<'a>], indices: &[usize]) -> Vec<&'a str> {
+    distinct(indices.iter().filter_map(|&index| items[index].service).collect())
 }
 
 /// The texts without repetitions, in their order.
@@ -146,16 +175,16 @@ pub fn distinct(mut texts: Vec<&str>) -> Vec<&str> {
     texts
 }
 
-/// Sorts `all` into classes of those that are alike. Keeps their order; no class is empty.
-pub fn classes<T>(
-    all: impl IntoIterator<Item = T>,
+/// Sorts `values` into classes of those that are alike. Keeps their order; no class is empty.
+pub fn partition<T>(
+    values: impl IntoIterator<Item = T>,
     is_alike: impl Fn(&T, &T) -> bool,
 ) -> Vec<Vec<T>> {
     let mut classes: Vec<Vec<T>> = Vec::new();
-    for one in all {
-        match classes.iter_mut().find(|class| is_alike(&class[0], &one)) {
-            Some(class) => class.push(one),
-            None => classes.push(vec![one]),
+    for value in values {
+        match classes.iter_mut().find(|class| is_alike(&class[0], &value)) {
+            Some(class) => class.push(value),
+            None => classes.push(vec![value]),
         }
     }
     classes
@@ -163,7 +192,7 @@ pub fn classes<T>(
 
 /// Joins the first few names, and counts the others.
 pub fn some_names(names: &[&str]) -> String {
-    match names.split_at_checked(FEW) {
+    match names.split_at_checked(SERVICES_LISTED_MAX) {
         Some((shown, rest @ [_, _, ..])) => format!("{} and {} more", shown.join(", "), rest.len()),
         _ => names.join(", "),
     }
@@ -171,7 +200,7 @@ pub fn some_names(names: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Detail, Item, by_cause};
+    use super::{Detail, Item, Line, by_cause};
 
     /// Groups findings that are written as `service cause message remedy`.
     fn shown(findings: &[String], detail: Detail) -> Vec<String> {
@@ -183,11 +212,11 @@ mod tests {
         let items: Vec<Item> = items.collect();
         let mut lines = Vec::new();
         for group in by_cause(&items, detail) {
-            for (at, names) in &group.lines {
-                lines.push(format!("{}: {}", names.join(","), items[*at].message));
+            for Line { item_index, services: names } in &group.lines {
+                lines.push(format!("{}: {}", names.join(","), items[*item_index].message));
             }
-            lines.extend(group.rest.map(|rest| rest.line()));
-            lines.push(format!("-> {}", items[group.first].remedy));
+            lines.extend(group.omitted.map(|omitted| omitted.line()));
+            lines.push(format!("-> {}", items[group.first_index].remedy));
         }
         lines
     }

@@ -32,8 +32,13 @@ pub fn can_redraw() -> bool {
 #[derive(Default)]
 pub struct LiveLine {
     clock: SystemClock,
-    /// The topic and the monotonic time of the last plain line.
-    last: Option<(String, Duration)>,
+    last_plain_line: Option<PlainLine>,
+}
+
+struct PlainLine {
+    topic: String,
+    /// On the monotonic clock.
+    written_at: Duration,
 }
 
 impl LiveLine {
@@ -46,11 +51,11 @@ impl LiveLine {
             let width = env::terminal_size().map(|(columns, _)| columns).filter(|it| *it > 0);
             write(&format!("{ERASE}{text:.0$}", width.unwrap_or(WIDTH) - 1));
         } else if self
-            .last
+            .last_plain_line
             .as_ref()
-            .is_none_or(|(last, at)| last != topic || now >= *at + REPEAT_EVERY)
+            .is_none_or(|last| last.topic != topic || now >= last.written_at + REPEAT_EVERY)
         {
-            self.last = Some((topic.to_owned(), now));
+            self.last_plain_line = Some(PlainLine { topic: topic.to_owned(), written_at: now });
             write(&format!("{text}\n"));
         }
     }

@@ -39,20 +39,20 @@ pub enum SyncOutput {
     All(Vec<String>),
 }
 
-/// Compares a report with the problems reported before, and stores those that are reported now. `ledger` has
-/// the open problems after it, and `names` are the services that the command line asked for.
+/// Compares a report with the problems reported before, and stores those that are reported now.
 pub fn choose_output(
     report: &Report,
-    names: &[String],
+    requested_services: &[String],
     state: Option<&Path>,
-    ledger: &[OpenProblem],
+    open_after_run: &[OpenProblem],
     audience: Audience,
     now: DateTime<Utc>,
 ) -> SyncOutput {
     let state =
         state.map(StateDir::at).filter(|state| state.root().exists() && state.check().is_ok());
     let before = state.as_ref().map(reported::load).unwrap_or_default();
-    let (output, after) = compare(report, names, &before, ledger, audience, now);
+    let (output, after) =
+        compare(report, requested_services, &before, open_after_run, audience, now);
     if let Some(state) = state.filter(|_| after != before)
         && let Err(problem) = reported::save(&state, after)
     {
@@ -63,7 +63,7 @@ pub fn choose_output(
 
 fn compare(
     report: &Report,
-    names: &[String],
+    requested_services: &[String],
     before: &ReportedProblems,
     ledger: &[OpenProblem],
     audience: Audience,
@@ -71,7 +71,7 @@ fn compare(
 ) -> (SyncOutput, ReportedProblems) {
     let has_begun = report.commit.is_some() || report.problems.is_empty();
     // A pass may not begin because of a wrong name. Only the same command line can resolve that.
-    let asked = names.join(" ");
+    let asked = requested_services.join(" ");
     let (mut found, mut further) = (ReportedProblems::new(), Vec::new());
     for (key, concern, lasting) in problems(report, if has_begun { "" } else { &asked }, ledger) {
         let open = ledger.iter().find(|it| it.concern == concern && !lasting.is_inconclusive());

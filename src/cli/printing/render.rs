@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 
 use serde::Serialize;
 
-use super::group::{Detail, Explained, FEW, Item, by_cause, classes};
+use super::group::{Detail, Explained, Item, Line, SERVICES_LISTED_MAX, by_cause, partition};
 use super::last_output;
 use super::screen::Screen;
 use super::table::Table;
@@ -170,20 +170,19 @@ fn planned_step(action: &Action) -> String {
     format!("{first}{}", action.verb())
 }
 
-/// A table of the actions that `shown` selects. `step` fills the ACTION column.
 fn table(
     report: &Report,
-    shown: impl Fn(&Action) -> bool,
-    step: impl Fn(&ServiceReport, &Action) -> String,
+    is_shown: impl Fn(&Action) -> bool,
+    action_column: impl Fn(&ServiceReport, &Action) -> String,
 ) -> Table {
     let mut table = Table::new(&["SERVICE", "COMPOSE SERVICE", "ACTION", "REASON", "DETAIL"]);
     for service in &report.services {
         let mut explained = Explained::default();
-        for action in service.actions.iter().filter(|action| shown(action)) {
+        for action in service.actions.iter().filter(|action| is_shown(action)) {
             table.row(&[
                 service.name.as_str(),
                 &action.compose_service,
-                &step(service, action),
+                &action_column(service, action),
                 action.reason.name(),
                 &one_line(&for_reader(&explained.once(&action.compose_service, &action.detail))),
             ]);
@@ -275,7 +274,8 @@ pub fn sync(
             && it.unchecked_images().is_empty()
             && !it.actions.iter().any(is_news)
     };
-    let n_well = Some(report.services.iter().filter(is_well).count()).filter(|n| detail.counts(*n));
+    let n_well =
+        Some(report.services.iter().filter(is_well).count()).filter(|n| detail.only_counts(*n));
     if let Some(count) = n_well {
         writeln!(out, "{count} services: ok (--verbose lists them)")?;
     }
@@ -339,7 +339,7 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
     let mut items = Vec::new();
     for service in &report.services {
         let all = service.error.iter().chain(&service.obstacles);
-        for same in classes(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
+        for same in partition(all, |a, b| a.cause == b.cause && a.resolution == b.resolution) {
             let mut item = brief::item(Some(&service.name), same[0]);
             if !service.evidence.is_empty() {
                 item.remedy = same[0].resolution_above_output(&service.name);
@@ -370,7 +370,7 @@ pub fn problems(err: &mut impl Write, report: &Report, detail: Detail) -> io::Re
 fn unasked(report: &Report) -> Vec<Item<'_>> {
     let mut items = Vec::new();
     for service in &report.services {
-        for same in classes(service.unchecked_images(), |a, b| a.1 == b.1) {
+        for same in partition(service.unchecked_images(), |a, b| a.1 == b.1) {
             let images: Vec<&str> = same.iter().map(|(image, _)| image.as_str()).collect();
             let (cause, failure) = (Cause::ImageUnknown.to_string(), &same[0].1);
             let message = format!("cannot ask for {}: {}", images.join(", "), failure.why);
@@ -384,7 +384,7 @@ fn unasked(report: &Report) -> Vec<Item<'_>> {
 /// Names the services that share a problem, or counts them.
 pub fn subject(names: &[&str]) -> String {
     match names.len() {
-        0..=FEW => names.join(", "),
+        0..=SERVICES_LISTED_MAX => names.join(", "),
         count => format!("{count} services"),
     }
 }
@@ -406,25 +406,28 @@ fn write_line(out: &mut impl Write, line: &str) -> io::Result<()> {
     }
 }
 
-/// Writes problems by cause. `subject` words the services that share a message.
+/// Writes problems by cause.
 fn write_groups(
     err: &mut impl Write,
     items: &[Item<'_>],
     detail: Detail,
-    subject: fn(&[&str]) -> String,
+    name_services: fn(&[&str]) -> String,
 ) -> io::Result<()> {
     for group in by_cause(items, detail) {
-        for (at, names) in &group.lines {
-            let mut lines = untrusted_text::lines(&items[*at].message);
-            write_line(err, &format!("{}: {}", subject(names), lines.next().unwrap_or_default()))?;
+        for Line { item_index, services: names } in &group.lines {
+            let mut lines = untrusted_text::lines(&items[*item_index].message);
+            write_line(
+                err,
+                &format!("{}: {}", name_services(names), lines.next().unwrap_or_default()),
+            )?;
             for line in lines {
                 write_line(err, &format!("    {line}"))?;
             }
         }
-        if let Some(rest) = group.rest {
-            write_line(err, &format!("    {}", rest.line()))?;
+        if let Some(omitted) = group.omitted {
+            write_line(err, &format!("    {}", omitted.line()))?;
         }
-        let remedy = items[group.first].remedy;
+        let remedy = items[group.first_index].remedy;
         if !remedy.is_empty() {
             write_line(err, &format!("  -> {remedy}"))?;
         }

@@ -47,12 +47,12 @@ impl<'a> Origin<'a> {
         Origin { name, machine: address.map_or_else(|| name.to_owned(), |address| address.host) }
     }
 
-    /// Rewrites each command in backquotes. `service` is the one that the text is about.
-    pub fn translate(&self, text: &str, service: Option<&str>) -> String {
+    /// Rewrites each command in backquotes.
+    pub fn translate(&self, text: &str, about_service: Option<&str>) -> String {
         let mut parts: Vec<String> = text.split('`').map(str::to_owned).collect();
         let last = parts.len() - 1;
         for part in parts.iter_mut().take(last).skip(1).step_by(2) {
-            if let Some(command) = self.command(part, service) {
+            if let Some(command) = self.command(part, about_service) {
                 *part = command;
             }
         }

@@ -47,10 +47,13 @@ pub fn check(clients: &Clients<'_>, file: Option<&ConfigFile>) -> Checked {
     let top = tree_top(&env::current_dir());
     let is_clone = top.join(".git").exists();
     // A file that the search has found outside this clone may be for another repository.
-    let is_meant = file.is_some_and(|it| it.is_named || !is_clone || it.path.starts_with(&top));
+    let is_for_this_clone =
+        file.is_some_and(|it| it.is_named || !is_clone || it.path.starts_with(&top));
     let loaded = match file.map(config::load) {
-        Some(Ok(it)) if is_meant || tree_top(&it.config.repo.dir) == top => Some(it),
-        Some(Err(it)) if is_meant => return Checked { errors: it.errors, ..Checked::default() },
+        Some(Ok(it)) if is_for_this_clone || tree_top(&it.config.repo.dir) == top => Some(it),
+        Some(Err(it)) if is_for_this_clone => {
+            return Checked { errors: it.errors, ..Checked::default() };
+        }
         _ => None,
     };
     let dir = loaded.as_ref().filter(|_| !is_clone).map_or(&top, |it| &it.config.repo.dir);

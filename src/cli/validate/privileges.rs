@@ -24,8 +24,8 @@ pub struct PrivilegeCheck {
     pub warnings: Vec<Diagnostic>,
 }
 
-/// Checks the contained services. `file` is the path of the configuration as the user gave it.
-pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
+/// Checks the contained services.
+pub fn check(loaded: &Loaded, path_as_given: &Path) -> PrivilegeCheck {
     let config = &loaded.config;
     let mut asked =
         PrivilegeCheck { by_service: vec![None; config.services.len()], warnings: Vec::new() };
@@ -42,7 +42,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
         };
         let place = place_of(loaded, index);
         let mut warn = |cause: Cause, problem| {
-            let found = place.map(|place| Diagnostic::of_place(file, place, problem));
+            let found = place.map(|place| Diagnostic::of_place(path_as_given, place, problem));
             asked.warnings.extend(found.map(|it| it.about(service.name.as_str()).because(&cause)));
         };
         match found {
@@ -80,7 +80,7 @@ pub fn check(loaded: &Loaded, file: &Path) -> PrivilegeCheck {
             );
         }
     }
-    asked.warnings.extend(needless(loaded, file, &needed));
+    asked.warnings.extend(needless(loaded, path_as_given, &needed));
     asked
 }
 

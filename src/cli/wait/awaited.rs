@@ -29,8 +29,8 @@ const GIT_DEADLINE: Duration = Duration::from_secs(30);
 pub struct AwaitedCommit {
     /// `None` until the remote was asked for its head.
     id: Option<String>,
-    /// The last head that was searched for it, with true if it has it.
-    searched: Option<(String, bool)>,
+    searched_head: Option<String>,
+    is_in_searched_head: bool,
 }
 
 impl AwaitedCommit {
@@ -45,7 +45,7 @@ impl AwaitedCommit {
                 "--commit needs the id of a commit, as `git rev-parse HEAD` prints it".to_owned()
             );
         }
-        Ok(AwaitedCommit { id, searched: None })
+        Ok(AwaitedCommit { id, searched_head: None, is_in_searched_head: false })
     }
 
     pub fn id(&self) -> Option<&str> {
@@ -54,8 +54,8 @@ impl AwaitedCommit {
 
     /// The head, if that is another commit and contains this one.
     pub fn later_head(&self) -> Option<&str> {
-        let (head, has_it) = self.searched.as_ref()?;
-        (*has_it && !head.starts_with(self.id()?)).then_some(head)
+        let head = self.searched_head.as_ref()?;
+        (self.is_in_searched_head && !head.starts_with(self.id()?)).then_some(head)
     }
 
     /// Returns true if the answers for a `head` are about this commit.
@@ -69,13 +69,14 @@ impl AwaitedCommit {
         stop: &Stop,
     ) -> Result<bool, Problem> {
         if let Some(head) = head.map(|head| &head.commit)
-            && self.searched.as_ref().is_none_or(|(searched, _)| searched != head)
+            && self.searched_head.as_ref() != Some(head)
         {
             let clock = SystemClock::default();
-            let has_it = self.is_in(head, &clients(&clock, config, stop.clone()), config)?;
-            self.searched = Some((head.clone(), has_it));
+            self.is_in_searched_head =
+                self.is_in(head, &clients(&clock, config, stop.clone()), config)?;
+            self.searched_head = Some(head.clone());
         }
-        Ok(matches!(self.searched, Some((_, true))))
+        Ok(self.is_in_searched_head)
     }
 
     fn is_in(

@@ -31,10 +31,13 @@ pub enum Passage {
     Quoted(Vec<String>),
 }
 
-/// Renders passages. `say` renders the words of renew.
-pub fn render(passages: &[Passage], screen: Screen, say: impl Fn(&[String]) -> String) -> String {
+pub fn render(
+    passages: &[Passage],
+    screen: Screen,
+    render_own_words: impl Fn(&[String]) -> String,
+) -> String {
     let parts = passages.iter().map(|passage| match passage {
-        Passage::Said(lines) => say(lines),
+        Passage::Said(lines) => render_own_words(lines),
         Passage::Quoted(lines) => screen.quote(lines),
     });
     parts.collect()

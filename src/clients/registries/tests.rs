@@ -15,14 +15,13 @@ use crate::sys::net::http::fake::{Asked, answer};
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
 
-/// A host with its engine's socket and docker's configuration in a folder. `about` is what the
-/// engine says of itself.
-fn host<'c>(clock: &'c SystemClock, dir: &Path, about: serde_json::Value) -> Clients<'c> {
+/// A host with its engine's socket and docker's configuration in a folder.
+fn host<'c>(clock: &'c SystemClock, dir: &Path, engine_info: serde_json::Value) -> Clients<'c> {
     let socket = dir.join("docker.sock");
-    let about = about.to_string();
+    let engine_info = engine_info.to_string();
     fake::unix(&socket, move |asked: &Asked, out: &mut dyn Write| match asked.line.as_str() {
         "GET /_ping" => answer(out, 200, &[("Api-Version", "1.41")], "OK"),
-        line if line.ends_with("/info") => answer(out, 200, &[], &about),
+        line if line.ends_with("/info") => answer(out, 200, &[], &engine_info),
         line if line.contains("/distribution/") => lookup(line, out),
         _ => answer(out, 404, &[], "{}"),
     });

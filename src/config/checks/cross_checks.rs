@@ -11,22 +11,23 @@ use crate::config::sections::service::Service;
 use crate::config::value::ValueError;
 use crate::config::value::glob::HostGlob;
 
-/// Checks the services against each other; `origins` are their entries in the document.
-pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
+/// Checks the services against each other.
+pub fn check(services: &[Service], json_entries: &[Found], sink: &mut Sink) {
     let mut names: HashMap<&str, usize> = HashMap::new();
     let mut stacks: HashMap<_, Vec<usize>> = HashMap::new();
-    for (index, (service, origin)) in services.iter().zip(origins).enumerate() {
+    for (index, (service, json_entry)) in services.iter().zip(json_entries).enumerate() {
         let name = service.name.as_str();
         if let Some(first) = names.insert(name, index) {
             names.insert(name, first);
-            let message = format!("the name {name:?} is already that of {}", origins[first].path);
+            let message =
+                format!("the name {name:?} is already that of {}", json_entries[first].path);
             let hint = "the name is the key of a service in the state";
-            report(origin, "name", ValueError::new(message, hint), sink);
+            report(json_entry, "name", ValueError::new(message, hint), sink);
         }
         if name == SELF_LEASE {
             let error =
                 ValueError::new("is the name of the lease for self-updates", "choose another");
-            report(origin, "name", error, sink);
+            report(json_entry, "name", error, sink);
         }
         for files in &service.stacks {
             let project = service.compose_project_name.as_deref();
@@ -43,12 +44,12 @@ pub fn check(services: &[Service], origins: &[Found], sink: &mut Sink) {
                 );
                 let hint = "two services must not run one stack: give one of them another \
                             compose_project_name, other hosts, or drop it";
-                report(origin, "compose_files", ValueError::new(message, hint), sink);
+                report(json_entry, "compose_files", ValueError::new(message, hint), sink);
             }
             before.push(index);
         }
     }
-    check_lease_ids(services, origins, sink);
+    check_lease_ids(services, json_entries, sink);
 }
 
 /// Refuses two services with one id in one lease group: each would give back the other's slot.

@@ -32,11 +32,11 @@ pub struct Checked {
     pub projects: Vec<Vec<String>>,
 }
 
-/// Checks the files of a configuration, in the order of its text. `file` is the configuration as
-/// the caller named it.
-pub fn check(loaded: &Loaded, file: &Path) -> Checked {
+/// Checks the files of a configuration, in the order of its text.
+pub fn check(loaded: &Loaded, path_as_given: &Path) -> Checked {
     let config = &loaded.config;
-    let mut found = Findings { config, file, errors: Vec::new(), warnings: Vec::new() };
+    let mut found =
+        Findings { config, file: path_as_given, errors: Vec::new(), warnings: Vec::new() };
     let outlines = read_outlines(config);
     let projects = projects_in(config, &outlines);
     if config.repo.dir.is_dir() {
@@ -47,12 +47,13 @@ pub fn check(loaded: &Loaded, file: &Path) -> Checked {
         // Not an error: a reviewer checks the file on another machine than the one it is for.
         let message = format!("{} is not a directory on this machine", config.repo.dir.display());
         let hint = "the compose files were not looked at";
-        let warning = Diagnostic::of_file(file, ValueError::new(message, hint));
+        let warning = Diagnostic::of_file(path_as_given, ValueError::new(message, hint));
         let warning = warning.because(&Cause::RepoMissing);
         found.warnings.push(Diagnostic { path: "repo.dir".to_owned(), ..warning });
     }
     for (field, risk) in risks::list(config) {
-        let warning = Diagnostic::of_file(file, ValueError::new(&risk.message, &risk.resolution));
+        let warning =
+            Diagnostic::of_file(path_as_given, ValueError::new(&risk.message, &risk.resolution));
         found.warnings.push(Diagnostic { path: field.to_owned(), ..warning.because(&risk.cause) });
     }
     Checked { errors: found.errors, warnings: found.warnings, projects }

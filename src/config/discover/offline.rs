@@ -10,9 +10,13 @@ use crate::config::{Config, Diagnostic, Loaded, PlaceKind, places};
 use crate::problem::Cause;
 use crate::sys::env;
 
-/// Makes services of the `folders` of the working tree, with the positions of their values, and with
-/// warnings for a clash of names and for what is left out. `file` is the configuration as the caller named it.
-pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catalogue) -> Loaded {
+/// Makes services of the `folders` of the working tree, with the positions of their values, and
+/// with warnings for a clash of names and for what is left out.
+pub(crate) fn with_working_tree(
+    mut loaded: Loaded,
+    path_as_given: &Path,
+    folders: &Catalogue,
+) -> Loaded {
     if !loaded.config.discovers() {
         return loaded;
     }
@@ -41,7 +45,8 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catal
         if is_idle && let Some(problem) = doubt(config, entry) {
             sink.warning(entry.position.1, &entry.position.0, problem);
         }
-        let (warnings, pattern) = (sink.finish(file, &loaded.text).1, entry.pattern.to_string());
+        let (warnings, pattern) =
+            (sink.finish(path_as_given, &loaded.text).1, entry.pattern.to_string());
         if !config.acknowledges(Some(&entry.template), &Cause::NoEffect) {
             loaded.warnings.extend(warnings.into_iter().map(|warning| warning.about(&pattern)));
         }
@@ -51,12 +56,12 @@ pub(crate) fn with_working_tree(mut loaded: Loaded, file: &Path, folders: &Catal
         let mut sink = Sink::default();
         sink.warning(*offset, path, ValueError::new(&warning.message, &warning.resolution));
         let subject = service.clone().unwrap_or_else(|| pattern.to_string());
-        for found in sink.finish(file, &loaded.text).1 {
+        for found in sink.finish(path_as_given, &loaded.text).1 {
             loaded.warnings.push(found.about(&subject).because(&warning.cause));
         }
     }
     for clash in &config.discovery.clashes {
-        loaded.warnings.push(Diagnostic::of_problem(file, clash));
+        loaded.warnings.push(Diagnostic::of_problem(path_as_given, clash));
     }
     loaded.places.extend(places(marks, &loaded.text));
     loaded

@@ -18,16 +18,16 @@ pub(crate) struct Omission {
     pub warning: Problem,
 }
 
-/// The warnings of the catalogue of `root`, each with its folder or file. `project_for` gives a folder's project.
+/// The warnings of the catalogue of `root`, each with its folder or file.
 pub(super) fn warnings<'c>(
     root: &Path,
     catalogue: &'c Catalogue,
-    project_for: &dyn Fn(&str) -> Option<String>,
+    project_of_folder: &dyn Fn(&str) -> Option<String>,
 ) -> Vec<(&'c String, Problem)> {
     let mut warnings = Vec::new();
     for (folder, choice) in &catalogue.choices {
         for (name, why) in &choice.unused {
-            let mut warning = why.warning(folder, name, project_for(folder).as_deref());
+            let mut warning = why.warning(folder, name, project_of_folder(folder).as_deref());
             if let Some(writers) = choice.writers.get(name) {
                 let names = Vec::from_iter(writers.iter().map(String::as_str)).join(", ");
                 warning.message = format!("{} (mounted by {names})", warning.message);
@@ -46,7 +46,7 @@ pub(super) fn warnings<'c>(
 
 /// Warns of a file that looks like a compose file in a `folder` for which `choice` has found none.
 pub(super) fn misnamed(root: &Path, folder: &str, choice: &Choice) -> Option<Problem> {
-    let is_meant = |path: &String| {
+    let looks_like_compose_file = |path: &String| {
         let name = path.rsplit('/').next().unwrap_or_default().to_ascii_lowercase();
         let ending = name.rsplit('.').next().unwrap_or_default();
         name.contains("compose") && (ending.starts_with('y') || ending == "txt")
@@ -54,7 +54,7 @@ pub(super) fn misnamed(root: &Path, folder: &str, choice: &Choice) -> Option<Pro
     if !choice.files.is_empty() {
         return None;
     }
-    let file = paths_in(root, folder).into_iter().filter(is_meant).min()?;
+    let file = paths_in(root, folder).into_iter().filter(looks_like_compose_file).min()?;
     Some(Problem::setup(
         Cause::NoEffect,
         format!(

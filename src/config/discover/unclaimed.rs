@@ -22,13 +22,13 @@ impl Catalogue {
     }
 }
 
-/// Mentions the lately pushed stacks that no service has, in a configuration without `discover`.
-/// `is_used` says if a service reads a file, as through `include`.
+/// Mentions the lately pushed stacks that no service has, in a configuration without `discover`. A
+/// service also has the files that it reads, as through `include`.
 pub(crate) fn unclaimed(
     catalogue: &Catalogue,
     config: &Config,
     now: DateTime<Utc>,
-    is_used: &dyn Fn(&Path) -> bool,
+    is_read_by_service: &dyn Fn(&Path) -> bool,
 ) -> Option<Problem> {
     if config.discovers() || config.acknowledges(None, &Cause::NewStack) {
         return None;
@@ -40,7 +40,7 @@ pub(crate) fn unclaimed(
         if stack.since.is_some_and(|since| now - since < NEW_FOR)
             && !folder.split('/').any(|name| name.starts_with(['.', '_']))
             && !claimed.contains(path)
-            && !stack.files.iter().any(|name| is_used(&path.join(name)))
+            && !stack.files.iter().any(|name| is_read_by_service(&path.join(name)))
         {
             new.push(folder.as_str());
         }

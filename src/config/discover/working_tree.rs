@@ -10,15 +10,15 @@ use crate::sys::disk::fs::{paths_in, read_bounded};
 use crate::sys::env;
 
 impl Config {
-    /// Lists the stacks that a pattern reaches. `choose` has the facts for [`Folder::choose`].
-    pub(crate) fn folders_on_disk(&self, choose: &dyn Fn(Folder<'_>) -> Choice) -> Catalogue {
+    /// Lists the stacks that a pattern reaches. The caller has the facts for [`Folder::choose`].
+    pub(crate) fn folders_on_disk(&self, choose_files: &dyn Fn(Folder<'_>) -> Choice) -> Catalogue {
         let (root, host) = (&self.repo.dir, env::hostname());
         let mut found = Catalogue::default();
         for path in self.discovery.entries.iter().flat_map(|entry| reached(root, entry, &host)) {
             let place = root.join(&path);
             if self.selects_file(&path) && !place.is_dir() {
                 found.enter_file(path, read_bounded(&place, FILE_BYTES_MAX).ok().as_deref());
-            } else if let Some(choice) = self.folder(&path).map(choose) {
+            } else if let Some(choice) = self.folder(&path).map(choose_files) {
                 found.enter(path, choice);
             } else {
                 let files = self.files_of(&path, |name| place.join(name).is_file());

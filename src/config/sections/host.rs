@@ -64,12 +64,12 @@ pub struct Retention {
     pub bytes: u64,
 }
 
-/// Reads `repo.*`; paths are relative to `dir`, the directory of the config file.
-pub fn read_repo(reader: &mut Reader, dir: &Path) -> Repo {
-    let on_host = |text: &str| path::on_host(dir, text);
+/// Reads `repo.*`; paths are relative to `config_dir`.
+pub fn read_repo(reader: &mut Reader, config_dir: &Path) -> Repo {
+    let on_host = |text: &str| path::on_host(config_dir, text);
     let allowed_signers = reader.optional("repo.allowed_signers", on_host);
     Repo {
-        dir: reader.optional("repo.dir", on_host).unwrap_or_else(|| dir.to_path_buf()),
+        dir: reader.optional("repo.dir", on_host).unwrap_or_else(|| config_dir.to_path_buf()),
         url: reader.optional("repo.url", git::repository_url),
         remote: reader.text("repo.remote", git::remote),
         branch: reader.text("repo.branch", git::branch),

@@ -126,10 +126,10 @@ fn parse_url(text: &str, allows_http: bool) -> Result<HttpUrl, ValueError> {
     HttpUrl::parse_confidential(text).map_err(|error| ValueError::new(error.message, hint))
 }
 
-/// Reads `notify`; paths are relative to `dir`, the directory of the config file.
-pub(in crate::config) fn read(reader: &mut Reader, dir: &Path) -> Vec<Notify> {
+/// Reads `notify`; paths are relative to `config_dir`.
+pub(in crate::config) fn read(reader: &mut Reader, config_dir: &Path) -> Vec<Notify> {
     let entries = reader.objects("notify");
-    entries.into_iter().filter_map(|entry| read_receiver(entry, reader, dir)).collect()
+    entries.into_iter().filter_map(|entry| read_receiver(entry, reader, config_dir)).collect()
 }
 
 fn read_receiver(entry: Found, outer: &mut Reader, dir: &Path) -> Option<Notify> {

@@ -133,7 +133,7 @@ fn unknown(text: &str) -> ValueError {
     let (kind, name) = text.split_once(':').unwrap_or((text, ""));
     let (bare, upper) = (kind.to_ascii_lowercase(), kind.to_ascii_uppercase());
     let near = |words: &[&'static str]| nearest(&bare, words.iter().copied());
-    let meant = match near(Whole::WORDS) {
+    let suggestion = match near(Whole::WORDS) {
         // An entry with a name after the colon more likely means one resource.
         Some(word) if name.is_empty() => Some(word.to_owned()),
         _ if text.starts_with('/') => Some(format!("path:{text}")),
@@ -146,8 +146,10 @@ fn unknown(text: &str) -> ValueError {
     };
     let kinds: Vec<String> = Thing::WORDS.iter().map(|kind| format!("{kind}:…")).collect();
     let known = format!("known: {}, {}", Whole::WORDS.join(", "), kinds.join(", "));
-    let hint = match meant {
-        Some(meant) if !meant.ends_with(':') => format!("did you mean {meant:?}? {known}"),
+    let hint = match suggestion {
+        Some(suggestion) if !suggestion.ends_with(':') => {
+            format!("did you mean {suggestion:?}? {known}")
+        }
         Some(kind) => format!("a name must follow {kind:?}; {known}"),
         None => known,
     };

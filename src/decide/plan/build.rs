@@ -21,9 +21,9 @@ impl ImageFact {
     }
 }
 
-/// Recreates containers whose image was built from other sources. `has_stale` is true if one does
-/// not run the image that is ready.
-pub(super) fn drift(build: &BuildFact, has_stale: bool) -> Option<Decision> {
+/// Recreates containers whose image was built from other sources. One is stale if it does not run
+/// the image that is ready.
+pub(super) fn drift(build: &BuildFact, has_stale_container: bool) -> Option<Decision> {
     let detail = match build.changes.join(", ") {
         changes if changes.is_empty() && !build.is_due => return None,
         changes if changes.is_empty() => "no image was built from this commit".to_owned(),
@@ -31,7 +31,7 @@ pub(super) fn drift(build: &BuildFact, has_stale: bool) -> Option<Decision> {
     };
     let decision = Decision::new(Step::Recreate, Reason::Build, detail).pulling(build.is_due);
     let gist = if build.only_bases_changed { Gist::NewBase } else { Gist::Other };
-    (build.is_due || has_stale).then(|| decision.of_kind(gist))
+    (build.is_due || has_stale_container).then(|| decision.of_kind(gist))
 }
 
 /// Says in the `actions` of a report how a person builds an image that is missing or older than its

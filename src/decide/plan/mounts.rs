@@ -51,19 +51,19 @@ pub struct Mounts {
     pub borrows_elsewhere: bool,
 }
 
-/// Describes the old and the new source, if a new container would not keep `mount`. `image` holds
-/// the `VOLUME` paths of the new image, if they are known.
+/// Describes the old and the new source, if a new container would not keep `mount`. The `VOLUME`
+/// paths of the new image may be unknown.
 pub fn moved(
     mount: &Mount,
     mounts: &Mounts,
-    image: Option<&BTreeSet<String>>,
+    new_image_volumes: Option<&BTreeSet<String>>,
 ) -> Option<(String, String)> {
     let declared = mounts.declared.get(&mount.target);
     let stays = match (&mount.source, declared) {
         // Compose gives the new container the anonymous volumes of the old one.
         (MountSource::Anonymous(_), Some(MountSource::Anonymous(_))) => true,
         (MountSource::Anonymous(_), None) => {
-            image.is_none_or(|image| image.contains(&mount.target))
+            new_image_volumes.is_none_or(|paths| paths.contains(&mount.target))
         }
         (source, declared) => declared == Some(source),
     };

@@ -43,10 +43,11 @@ fn owner(desired: &Desired, container: &str) -> Option<ServiceKey> {
     None
 }
 
-/// Returns true if compose gives a container of `key` this name. `own` is its `container_name`.
-pub fn is_name_of(container: &str, key: &ServiceKey, own: Option<&str>) -> bool {
-    if let Some(own) = own {
-        return container == own;
+/// Returns true if compose gives a container of `key` this name. A `container_name` replaces the
+/// numbered names.
+pub fn is_name_of(container: &str, key: &ServiceKey, declared_name: Option<&str>) -> bool {
+    if let Some(declared_name) = declared_name {
+        return container == declared_name;
     }
     let number = container.strip_prefix(&format!("{}-{}-", key.project, key.service));
     number.is_some_and(|number| number.parse::<u32>().is_ok())

@@ -116,12 +116,12 @@ pub(crate) type Silences = BTreeSet<(ServiceKey, String)>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Writer {
     pub key: ServiceKey,
-    pub way: Way,
+    pub source: WriteSource,
 }
 
 /// The way in which writes may have come through a compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum WriteSource {
     /// It may have written by itself.
     Itself,
     Reach(Reach),
@@ -135,40 +135,42 @@ pub(crate) enum Way {
 impl fmt::Display for Writer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.key.service;
-        match &self.way {
-            Way::Itself => write!(f, "{name} runs beside the change, and can write"),
-            Way::Reach(Reach::Port) => {
+        match &self.source {
+            WriteSource::Itself => write!(f, "{name} runs beside the change, and can write"),
+            WriteSource::Reach(Reach::Port) => {
                 write!(f, "others can write through the published port of {name}")
             }
-            Way::Reach(Reach::HostNetwork) => {
+            WriteSource::Reach(Reach::HostNetwork) => {
                 write!(f, "others can write to {name} in the host's network")
             }
-            Way::Reach(Reach::Network(network)) => {
+            WriteSource::Reach(Reach::Network(network)) => {
                 write!(f, "others can write to {name} in the network {network}")
             }
-            Way::Reach(Reach::Labels) => {
+            WriteSource::Reach(Reach::Labels) => {
                 write!(f, "others can write to {name} through the proxy that reads its labels")
             }
-            Way::Caller(other) | Way::Neighbour(other, Contact::Direct) => {
+            WriteSource::Caller(other) | WriteSource::Neighbour(other, Contact::Direct) => {
                 write!(f, "others can write to {name} through {other}")
             }
-            Way::Neighbour(other, Contact::Seen) => write!(f, "{other} has talked to {name}"),
-            Way::Neighbour(other, Contact::Unknown | Contact::Never) => {
+            WriteSource::Neighbour(other, Contact::Seen) => {
+                write!(f, "{other} has talked to {name}")
+            }
+            WriteSource::Neighbour(other, Contact::Unknown | Contact::Never) => {
                 write!(f, "{other} runs in a network of {name}, and may have called it")
             }
-            Way::Outsider(Outsider::Never | Outsider::Unknown) => {
+            WriteSource::Outsider(Outsider::Never | Outsider::Unknown) => {
                 write!(f, "{name} has listened, and renew cannot see who has called it")
             }
-            Way::Outsider(Outsider::OnHost(other)) => {
+            WriteSource::Outsider(Outsider::OnHost(other)) => {
                 write!(f, "{other} runs in the host's network, and may have called {name}")
             }
-            Way::Outsider(Outsider::Visitor(other)) => {
+            WriteSource::Outsider(Outsider::Visitor(other)) => {
                 write!(f, "{other} ran in a network of {name}, and may have called it")
             }
-            Way::Outsider(Outsider::Address(address)) => {
+            WriteSource::Outsider(Outsider::Address(address)) => {
                 write!(f, "an unknown caller at {address} has talked to {name}")
             }
-            Way::Outsider(Outsider::Gateway(address)) => {
+            WriteSource::Outsider(Outsider::Gateway(address)) => {
                 write!(f, "somebody has talked to {name} through the gateway {address}")
             }
         }
@@ -227,17 +229,17 @@ impl DataTies {
     /// Shows that only a failed change could write. Returns the silences on which that rests.
     ///
     /// # Errors
-    /// Fails with the first way for other writes.
+    /// Fails with the first source of other writes.
     pub fn rule_out_writers(&self, since: &SinceSnapshot) -> Result<Silences, Writer> {
         // These come first, because a person can find them in the compose file.
         for (key, how) in &since.ran {
-            if let Some(way) = self.declared_way(key, *how, since) {
-                return Err(Writer { key: key.clone(), way });
+            if let Some(source) = self.declared_source(key, *how, since) {
+                return Err(Writer { key: key.clone(), source });
             }
         }
         let mut silences = Silences::new();
         for (key, how) in &since.ran {
-            let writer = |way| Writer { key: key.clone(), way };
+            let writer = |source| Writer { key: key.clone(), source };
             for neighbour in since.neighbours.get(key).into_iter().flatten() {
                 if !self.must_be_cleared(key, *how, neighbour, since) {
                     continue;
@@ -251,14 +253,19 @@ impl DataTies {
                     Contact::Never if self.is_owner(key) || *how == Ran::Listening => {
                         silences.insert((key.clone(), neighbour.name.clone()));
                     }
-                    contact => return Err(writer(Way::Neighbour(neighbour.name.clone(), contact))),
+                    contact => {
+                        return Err(writer(WriteSource::Neighbour(
+                            neighbour.name.clone(),
+                            contact,
+                        )));
+                    }
                 }
             }
             if let Some((proof, outsider)) =
                 self.owed_proof(key, *how).zip(since.outsiders.get(key))
             {
                 if !proof.rules_out(outsider) {
-                    return Err(writer(Way::Outsider(outsider.clone())));
+                    return Err(writer(WriteSource::Outsider(outsider.clone())));
                 }
                 silences.insert((key.clone(), proof.name().to_owned()));
             }
@@ -276,33 +283,39 @@ impl DataTies {
         }
     }
 
-    /// Finds a way for writes through a member that the compose file shows.
-    fn declared_way(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<Way> {
-        let way_in = || self.reach(key).map(Way::Reach).or_else(|| self.caller(key, how, since));
+    /// Finds a source of writes through a member that the compose file shows.
+    fn declared_source(
+        &self,
+        key: &ServiceKey,
+        how: Ran,
+        since: &SinceSnapshot,
+    ) -> Option<WriteSource> {
+        let outside_source =
+            || self.reach(key).map(WriteSource::Reach).or_else(|| self.caller(key, how, since));
         let works = |other: &ServiceKey| since.works(other);
         let writes_by_itself = match how {
             Ran::Failed | Ran::Listening => return None,
-            Ran::Worker => return self.reach(key).map(Way::Reach),
-            Ran::Server => return way_in(),
+            Ran::Worker => return self.reach(key).map(WriteSource::Reach),
+            Ran::Server => return outside_source(),
             _ if self.owners_of(key).iter().any(works) => true,
             // All that it has written went through what failed.
             _ if !self.is_owner(key) => return None,
             Ran::Old => true,
             Ran::Unchanged => self.has_role(key, Role::Job),
         };
-        way_in().or(writes_by_itself.then_some(Way::Itself))
+        outside_source().or(writes_by_itself.then_some(WriteSource::Itself))
     }
 
     /// Finds a compose service that works and calls a member. For an unchanged member, the other members
     /// are left out: each of them is asked about by itself.
-    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<Way> {
+    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<WriteSource> {
         let mut members = Keys::from_iter(since.ran.keys().cloned());
         members.retain(|other| {
             how == Ran::Server && since.works(other) && !self.has_role(other, Role::Job)
         });
         let mut callers = since.beside.iter().chain(&members);
         let caller = callers.find(|other| self.calls(other).contains(key))?;
-        Some(Way::Caller(caller.service.clone()))
+        Some(WriteSource::Caller(caller.service.clone()))
     }
 
     /// Returns true if a `neighbour` of a member counts as a writer until it is cleared.

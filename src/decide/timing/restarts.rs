@@ -26,8 +26,9 @@ struct Row {
     key: ServiceKey,
     n_exits: u32,
     last: Duration,
-    /// The time before which no further exit wakes a run, and the pause after that run.
-    next: (Duration, Duration),
+    /// The time before which no further exit wakes a run.
+    quiet_until: Duration,
+    next_pause: Duration,
     wakes_at: Option<Duration>,
 }
 
@@ -41,14 +42,16 @@ impl Restarts {
             key: key.clone(),
             n_exits: 0,
             last: now,
-            next: (now, PAUSE_MIN),
+            quiet_until: now,
+            next_pause: PAUSE_MIN,
             wakes_at: None,
         };
         let row = self.0.entry(id.to_owned()).or_insert_with(new);
         (row.n_exits, row.last) = (row.n_exits.saturating_add(1), now);
-        let (earliest, pause) = row.next;
-        if row.n_exits >= EXITS && now >= earliest {
-            (row.wakes_at, row.next) = (Some(now + DELAY), (now + pause, pause * 2));
+        if row.n_exits >= EXITS && now >= row.quiet_until {
+            row.wakes_at = Some(now + DELAY);
+            row.quiet_until = now + row.next_pause;
+            row.next_pause *= 2;
         }
     }
 

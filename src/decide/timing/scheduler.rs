@@ -168,10 +168,8 @@ pub enum SchedulerAction {
 /// A run that is going on.
 #[derive(Debug, Clone, Default)]
 struct Running {
-    /// The trigger of the run that follows this one.
-    again: Option<Trigger>,
-    /// Ticks that came meanwhile.
-    skipped: u64,
+    next_trigger: Option<Trigger>,
+    n_skipped: u64,
     /// True if ticks become a later run: this one builds or watches a change, or does not ask the remote.
     keeps_ticks: bool,
     /// True if a fault was reported before it began.
@@ -267,7 +265,8 @@ impl<Z: TimeZone> Scheduler<Z> {
             }
             SchedulerEvent::Ended(service) => {
                 self.touched.remove(&service);
-                if let Some(trigger) = self.running.remove(&service).and_then(|run| run.again) {
+                let ended = self.running.remove(&service);
+                if let Some(trigger) = ended.and_then(|run| run.next_trigger) {
                     self.want(&service, trigger);
                 }
             }
@@ -374,8 +373,8 @@ impl<Z: TimeZone> Scheduler<Z> {
         for service in due {
             match self.running.get_mut(&service) {
                 Some(running) if !running.keeps_ticks => {
-                    running.skipped += 1;
-                    actions.push(SchedulerAction::Skipped { service, count: running.skipped });
+                    running.n_skipped += 1;
+                    actions.push(SchedulerAction::Skipped { service, count: running.n_skipped });
                 }
                 Some(_) | None => self.want(&service, Trigger::Schedule),
             }
@@ -422,7 +421,7 @@ impl<Z: TimeZone> Scheduler<Z> {
             return;
         }
         if let Some(running) = self.running.get_mut(service) {
-            running.again = running.again.max(Some(trigger));
+            running.next_trigger = running.next_trigger.max(Some(trigger));
         } else if let Some((_, before)) = self.queue.iter_mut().find(|(name, _)| name == service) {
             *before = trigger.max(*before);
         } else {

@@ -168,10 +168,10 @@ impl Window {
         Ok(Window { days, start_min, end_min })
     }
 
-    /// Returns true if the wall-clock time `shown` is in the window.
-    fn contains(&self, shown: NaiveDateTime) -> bool {
-        let minute = shown.hour() * 60 + shown.minute();
-        let (today, yesterday) = (shown.weekday(), shown.weekday().pred());
+    /// Returns true if `wall_time` is in the window.
+    fn contains(&self, wall_time: NaiveDateTime) -> bool {
+        let minute = wall_time.hour() * 60 + wall_time.minute();
+        let (today, yesterday) = (wall_time.weekday(), wall_time.weekday().pred());
         if self.start_min < self.end_min {
             return self.on(today) && (self.start_min..self.end_min).contains(&minute);
         }

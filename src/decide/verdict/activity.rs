@@ -38,10 +38,14 @@ impl WorkCounters {
     }
 }
 
-/// Returns true if the `growth` of the counters within `window` is enough. Up to `probes` of the processor
-/// time may have gone into health checks, which are no work.
-pub(crate) fn is_at_work(growth: WorkCounters, window: Duration, probes: Duration) -> bool {
-    let processor = growth.processor.saturating_sub(probes);
+/// Returns true if the `growth` of the counters within `window` is enough. Health checks are no
+/// work, and may have used up to `health_check_time` of the processor.
+pub(crate) fn is_at_work(
+    growth: WorkCounters,
+    window: Duration,
+    health_check_time: Duration,
+) -> bool {
+    let processor = growth.processor.saturating_sub(health_check_time);
     let disk_bytes = f64::from(u32::try_from(growth.disk_bytes).unwrap_or(u32::MAX));
     processor > window.mul_f64(PROCESSOR_SHARE_MIN)
         || disk_bytes > window.as_secs_f64() * DISK_BYTES_PER_S_MIN

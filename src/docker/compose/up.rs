@@ -39,8 +39,7 @@ impl Compose<'_> {
     }
 
     /// Returns true if a dry run shows that [`Compose::create`] would touch no other container.
-    /// `is_own` recognises the container names of the services, also of those that do not exist
-    /// yet. `others` names the containers of their dependencies.
+    /// `is_own_container` must also recognise the names of containers that do not exist yet.
     ///
     /// # Errors
     /// As [`Compose::up`].
@@ -48,8 +47,8 @@ impl Compose<'_> {
         &self,
         up: &Up<'_>,
         dependencies: &DependencyScales,
-        is_own: impl Fn(&str) -> bool,
-        others: &[&str],
+        is_own_container: impl Fn(&str) -> bool,
+        dependency_containers: &[&str],
     ) -> Result<bool, Problem> {
         let job = self.scoped(up.scope, up.deadline);
         let job = job.args(["--dry-run", "up", "--no-start"]).args(scales(dependencies));
@@ -57,8 +56,8 @@ impl Compose<'_> {
         // A dry run of 2.26 can fail at its end, when it copies secrets into a container that it
         // did not create. It must then have named all others. 2.40 does not mention stopped
         // containers.
-        let must_name = if done.ok() { &[] } else { others };
-        Ok(touches_only(&done.complaint(), is_own, must_name))
+        let must_name = if done.ok() { &[] } else { dependency_containers };
+        Ok(touches_only(&done.complaint(), is_own_container, must_name))
     }
 
     /// Names the containers that a plain `up` would recreate; `None` if a dry run cannot tell.

@@ -92,12 +92,12 @@ fn the_variable_comes_before_the_file() {
     assert!(error.contains("DOCKER_AUTH_CONFIG"), "{error}");
 }
 
-/// A helper that notes what it was given and does what `body` says.
-fn with_helper(config: &str, body: &str) -> (tempfile::TempDir, Keychain) {
+/// A helper that notes what it was given and runs the `commands`.
+fn with_helper(config: &str, commands: &str) -> (tempfile::TempDir, Keychain) {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("config.json"), config).unwrap();
     let path = dir.path().join("docker-credential-test-1");
-    let script = format!("#!/bin/sh\necho \"$1 $(cat)\" > \"$DOCKER_CONFIG/asked\"\n{body}\n");
+    let script = format!("#!/bin/sh\necho \"$1 $(cat)\" > \"$DOCKER_CONFIG/asked\"\n{commands}\n");
     // Written by a child: a descriptor of ours open for writing, inherited by a fork in another
     // thread, would make the helper's start fail with "text file busy".
     let mut job = Job::new("/bin/sh", Duration::from_secs(20));

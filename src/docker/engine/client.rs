@@ -115,9 +115,9 @@ impl Engine {
         self.subscribe(r#"{"type":["daemon"]}"#)
     }
 
-    /// Opens the stream of the events that match `filters`, a JSON object.
-    pub(super) fn subscribe(&self, filters: &str) -> Result<OpenConnection, EngineError> {
-        let path = format!("/v{}/events?filters={}", self.version, escape(filters));
+    /// Opens the stream of the events that match the filters.
+    pub(super) fn subscribe(&self, filters_json: &str) -> Result<OpenConnection, EngineError> {
+        let path = format!("/v{}/events?filters={}", self.version, escape(filters_json));
         OpenConnection::open(&self.socket, &path, self.limits.read)
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }

@@ -35,7 +35,7 @@ impl From<Info> for types::Info {
                 false => types::ImageStore::Classic,
             },
             insecure_registries: types::InsecureRegistries {
-                named: named.map(|(name, config)| (name, config.secure)).into_map(),
+                needs_certificate: named.map(|(name, config)| (name, config.secure)).into_map(),
                 blocks: blocks.filter_map(|text| text.parse().ok()).collect(),
             },
             platform: Platform::from_machine(&raw.os_type, &raw.architecture),

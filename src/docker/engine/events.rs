@@ -236,8 +236,8 @@ fn last_times(
 /// A summary of the events since some time. While it stays equal, nothing else has happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Trail {
-    /// The time of the first event, which changes once the engine has forgotten any.
-    first: i64,
+    /// Changes once the engine has forgotten any event.
+    first_event_ns: i64,
     n_events_of_others: usize,
 }
 
@@ -259,7 +259,7 @@ pub(crate) fn trail(
     };
     let of_others = events.iter().filter(|it| !is_own(it) && !it.action.starts_with("exec_"));
     let n_events_of_others = of_others.count();
-    Ok(events.first().map(|it| Trail { first: it.time_nano, n_events_of_others }))
+    Ok(events.first().map(|it| Trail { first_event_ns: it.time_nano, n_events_of_others }))
 }
 
 pub(super) fn filtered_path(

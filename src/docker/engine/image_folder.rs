@@ -37,12 +37,11 @@ impl Info {
     }
 }
 
-/// The possible roots of the containerd at `socket`, the likelier first. `config` is that of the
-/// host's containerd.
-fn candidates(engine_root: &Path, socket: &str, config: &str) -> Vec<PathBuf> {
+/// The possible roots of the containerd at `socket`, the likelier first.
+fn candidates(engine_root: &Path, socket: &str, host_containerd_config: &str) -> Vec<PathBuf> {
     let of_engine = engine_root.join(ROOT_BELOW_ENGINE);
-    let of_host = PathBuf::from(setting(config, "", "root").unwrap_or(ROOT));
-    let host_socket = setting(config, "grpc", "address").unwrap_or(SOCKET);
+    let of_host = PathBuf::from(setting(host_containerd_config, "", "root").unwrap_or(ROOT));
+    let host_socket = setting(host_containerd_config, "grpc", "address").unwrap_or(SOCKET);
     // /var/run is a link to /run.
     match socket.trim_start_matches("/var") {
         "" => vec![of_engine, of_host],

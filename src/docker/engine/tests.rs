@@ -14,16 +14,16 @@ use crate::sys::net::http::fake::{Asked, Log, answer};
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// An engine whose answers `script` gives; `/_ping` says `version`.
+/// An engine that answers `/_ping` by itself.
 pub(super) fn engine(
-    version: &'static str,
-    script: impl Fn(&Asked, &mut dyn Write) + Send + Sync + 'static,
+    api_version: &'static str,
+    respond: impl Fn(&Asked, &mut dyn Write) + Send + Sync + 'static,
 ) -> (tempfile::TempDir, Log, Result<Engine, EngineError>) {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("docker.sock");
     let log = fake::unix(&socket, move |asked, out| match asked.line.as_str() {
-        "GET /_ping" => answer(out, 200, &[("Api-Version", version)], "OK"),
-        _ => script(asked, out),
+        "GET /_ping" => answer(out, 200, &[("Api-Version", api_version)], "OK"),
+        _ => respond(asked, out),
     });
     let host = format!("unix://{}", socket.display());
     (dir, log, Engine::connect_within(Some(&host), EngineTimeouts { read: LONG, change: LONG }))

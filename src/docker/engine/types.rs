@@ -74,23 +74,23 @@ pub(crate) enum ImageStore {
 /// The registries that the engine is configured to trust without a certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InsecureRegistries {
-    /// Registries by `host:port`; true if a certificate is required.
-    pub(super) named: BTreeMap<String, bool>,
+    /// By `host:port`.
+    pub(super) needs_certificate: BTreeMap<String, bool>,
     /// Address blocks of insecure registries.
     pub(super) blocks: Vec<Cidr>,
 }
 
 impl InsecureRegistries {
-    /// Creates the list. `named` maps `host:port` to true where a certificate is required.
-    pub fn new(named: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
-        InsecureRegistries { named, blocks }
+    /// Creates the list. Registries are named by `host:port`.
+    pub fn new(needs_certificate: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
+        InsecureRegistries { needs_certificate, blocks }
     }
 
     /// Returns true if the engine accepts an unverified certificate or plain http from this
     /// registry (`host` or `host:port`). As in docker, that always holds for loopback. Names are
     /// not resolved: a name whose address lies in a listed block must be listed itself.
     pub fn contains(&self, registry: &str) -> bool {
-        if let Some(secure) = self.named.get(registry) {
+        if let Some(secure) = self.needs_certificate.get(registry) {
             return !*secure;
         }
         let host = match registry.strip_prefix('[') {
@@ -440,9 +440,9 @@ pub struct Image {
 
 impl Image {
     /// Returns true if the image was pulled from, or pushed to, this repository under this digest.
-    /// `name` is [`crate::docker::reference::Named::familiar_name`].
-    pub fn has_digest(&self, name: &str, digest: &Digest) -> bool {
-        let wanted = format!("{name}@{digest}");
+    /// See [`crate::docker::reference::Named::familiar_name`].
+    pub fn has_digest(&self, familiar_name: &str, digest: &Digest) -> bool {
+        let wanted = format!("{familiar_name}@{digest}");
         self.repo_digests.contains(&wanted)
     }
 

@@ -68,7 +68,8 @@ pub(super) fn authorize(
         },
         Some(Challenge::Bearer { realm, service, scope }) => {
             let mut server = TokenServer::from_realm(routes, name, endpoint, &realm)?;
-            server.own = server.own || server.has_same_credentials(keychain, credentials.as_ref());
+            server.belongs_to_registry = server.belongs_to_registry
+                || server.has_same_credentials(keychain, credentials.as_ref());
             let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", name.repository()));
             let request = server.request(routes, credentials.as_ref(), service.as_deref(), &scope);
             server.token(routes, name, &request, credentials.is_some())
@@ -82,8 +83,8 @@ pub(super) struct TokenServer {
     path: String,
     /// The endpoint for which it issues tokens.
     endpoint: Endpoint,
-    /// True if it belongs to the registry, and so may receive credentials.
-    own: bool,
+    /// Only then may it receive credentials.
+    belongs_to_registry: bool,
 }
 
 impl TokenServer {
@@ -111,8 +112,8 @@ impl TokenServer {
             _ if insecure && same_host && routes.is_insecure(&site) => {}
             _ => return refuse("would be asked without encryption, which is not permitted"),
         }
-        let own = same_host || is_own(&registry.host(), &site.host());
-        Ok(TokenServer { site, path, endpoint: endpoint.clone(), own })
+        let belongs_to_registry = same_host || is_own(&registry.host(), &site.host());
+        Ok(TokenServer { site, path, endpoint: endpoint.clone(), belongs_to_registry })
     }
 
     /// Returns true if docker stores identical credentials for the token server, by which an
@@ -134,7 +135,7 @@ impl TokenServer {
         service: Option<&str>,
         scope: &str,
     ) -> Request {
-        let shown = credentials.filter(|_| self.own);
+        let shown = credentials.filter(|_| self.belongs_to_registry);
         let mut query = format!("scope={}", escape(scope));
         if let Some(service) = service {
             query.push_str(&format!("&service={}", escape(service)));
@@ -169,7 +170,7 @@ impl TokenServer {
         }
         let answer = self.endpoint.send(routes, &self.site, request)?;
         match answer.head.status {
-            400 | 401 | 403 | 404 if have_credentials && !self.own => {
+            400 | 401 | 403 | 404 if have_credentials && !self.belongs_to_registry => {
                 let why = format!(
                     "its token server {server} may belong to a third party, so the credentials \
                      for {} were not sent there; if it is yours, give {server} the same entry in \
@@ -194,7 +195,7 @@ impl TokenServer {
         match token {
             Some(token) => Ok(Authorization {
                 header: format!("Bearer {token}"),
-                anonymous: have_credentials && !self.own,
+                anonymous: have_credentials && !self.belongs_to_registry,
             }),
             None => Err(RegistryError::unexpected(name, "its token server gave no token")),
         }

@@ -26,41 +26,41 @@ pub(super) struct Host {
     override_path: bool,
 }
 
-/// Lists the endpoints for an image by the folder of its registry below `root`. `usual` are those
-/// without such a folder, and end with the registry itself.
-pub(super) fn endpoints(root: &Path, name: &Named, mut usual: Vec<Endpoint>) -> Vec<Endpoint> {
+/// Lists the endpoints for an image by the folder of its registry below `root`. Without such a
+/// folder, the given `endpoints` stay. They must end with the registry itself.
+pub(super) fn endpoints(root: &Path, name: &Named, mut endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
     let registry = name.registry();
     let escaped = registry.rsplit_once(':').map(|(host, port)| format!("{host}_{port}_"));
     let folders = escaped.iter().map(String::as_str).chain([registry, "_default"]);
     let Some(dir) = folders.map(|folder| root.join(folder)).find(|dir| dir.exists()) else {
-        return usual;
+        return endpoints;
     };
-    let Some(mut own) = usual.pop() else { return usual };
+    let Some(mut registry_endpoint) = endpoints.pop() else { return endpoints };
     let text = trust::read(&dir.join("hosts.toml"), Owners::Root, FILE_BYTES_MAX).ok();
     let text = text.filter(|text| !text.is_empty());
     // Like containerd, take a broken file for none.
     let Some(hosts) = text.and_then(|text| parse(&String::from_utf8_lossy(&text))) else {
-        own.site.trust = SiteTrust::Also(authorities_in(&dir));
-        usual.push(own);
-        return usual;
+        registry_endpoint.site.trust = SiteTrust::Also(authorities_in(&dir));
+        endpoints.push(registry_endpoint);
+        return endpoints;
     };
     // The file's mirrors replace the engine's.
     if hosts.len() > 1 {
-        usual.clear();
+        endpoints.clear();
     }
     let needed = if name.digest().is_some() { "pull" } else { "resolve" };
     let able = hosts.iter().filter(|host| {
         host.capabilities.is_empty()
             || host.capabilities.iter().any(|one| one.eq_ignore_ascii_case(needed))
     });
-    usual.extend(able.filter_map(|host| host.endpoint(&own, &dir)));
-    usual
+    endpoints.extend(able.filter_map(|host| host.endpoint(&registry_endpoint, &dir)));
+    endpoints
 }
 
 impl Host {
-    /// Its endpoint. `own` is that of the registry itself, and `dir` the folder of the file.
-    fn endpoint(&self, own: &Endpoint, dir: &Path) -> Option<Endpoint> {
-        let mut endpoint = if self.url.is_empty() { own.clone() } else { mirror(&self.url)? };
+    fn endpoint(&self, registry_endpoint: &Endpoint, hosts_dir: &Path) -> Option<Endpoint> {
+        let mut endpoint =
+            if self.url.is_empty() { registry_endpoint.clone() } else { mirror(&self.url)? };
         if let Some(written) = endpoint.api.strip_suffix("/v2")
             && !self.url.is_empty()
             && (self.override_path || written.ends_with("/v2"))
@@ -70,16 +70,16 @@ impl Host {
         if endpoint.name == HUB_HOST {
             HUB.clone_into(&mut endpoint.name);
         }
-        if endpoint.name != own.name {
+        if endpoint.name != registry_endpoint.name {
             // A mirror of several registries learns which one is meant.
-            endpoint.query = format!("?ns={}", escape(&own.name));
+            endpoint.query = format!("?ns={}", escape(&registry_endpoint.name));
         }
         let site = &mut endpoint.site;
         if self.skip_verify || site.scheme == Some(Scheme::Http) {
             site.scheme.get_or_insert(Scheme::Https);
             site.trust = SiteTrust::Blind;
         } else {
-            site.trust = SiteTrust::Also(self.ca.iter().map(|file| dir.join(file)).collect());
+            site.trust = SiteTrust::Also(self.ca.iter().map(|file| hosts_dir.join(file)).collect());
         }
         Some(endpoint)
     }

@@ -73,19 +73,20 @@ struct RunConfig {
 }
 
 impl RegistryClient {
-    /// Passes the valid tags of each page to `take`, which returns false to give up. The registry itself
-    /// is asked before its mirrors, since a mirror may list only what it has cached.
+    /// Passes the valid tags of each page to `on_page`, which returns false to give up. The
+    /// registry itself is asked before its mirrors, since a mirror may list only what it has
+    /// cached.
     ///
     /// # Errors
     /// Fails unless one endpoint has given its whole list.
     pub(crate) fn tags(
         &self,
         name: &Named,
-        take: &mut dyn FnMut(&[&str]) -> bool,
+        on_page: &mut dyn FnMut(&[&str]) -> bool,
     ) -> Result<(), RegistryError> {
         let mut failed = Vec::new();
         for endpoint in self.endpoints(name).iter().rev() {
-            match self.tags_at(name, endpoint, take) {
+            match self.tags_at(name, endpoint, on_page) {
                 Ok(()) => return Ok(()),
                 Err(error) => failed.insert(0, error),
             }

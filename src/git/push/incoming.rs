@@ -29,14 +29,14 @@ pub struct IncomingPack<'a> {
     objects: TempDir,
 }
 
-/// Checks the thin pack in the file `pack`, which has to complete the commit `id`.
+/// Checks the thin pack in `pack_file`, which has to complete the commit `id`.
 ///
 /// # Errors
 /// `push_too_large` if an object unpacks to more than `object_bytes_max`; `bad_pack` if the pack is
 /// damaged, malformed or incomplete.
 pub fn index<'a>(
     git: &Git<'a>,
-    pack: &Path,
+    pack_file: &Path,
     id: &str,
     object_bytes_max: u64,
 ) -> Result<IncomingPack<'a>, Problem> {
@@ -49,7 +49,7 @@ pub fn index<'a>(
     if let Some(submodules) = &mut reader.submodules {
         submodules.temp_store = Some(objects.path().join("submodules"));
     }
-    index_pack(&reader, pack, object_bytes_max)?;
+    index_pack(&reader, pack_file, object_bytes_max)?;
     let Some(commit) = reader.commit(id)?.filter(|commit| commit.id == id) else {
         return Err(bad_pack(&format!("it has no commit {id}")));
     };

@@ -79,14 +79,14 @@ impl<'a> LocalRepository<'a> {
         Ok(OutgoingCommit { committed: Some(id.clone()), id })
     }
 
-    /// Returns a commit with all files that `git add --all` would take: HEAD if that has them, else a
-    /// new child of HEAD, signed if `commit.gpgSign` is set. `scratch` is a private folder. Unless it
-    /// is signed, it depends on nothing but its tree and its parent, whoever the operator is.
+    /// Returns a commit with all files that `git add --all` would take: HEAD if that has them, else
+    /// a new child of HEAD, signed if `commit.gpgSign` is set. Unless that is signed, it depends on
+    /// nothing but its tree and its parent, whoever the operator is.
     ///
     /// # Errors
     /// Fails during an unfinished merge, or when git fails.
-    pub fn snapshot(&self, _operator: &str, scratch: &Path) -> Result<OutgoingCommit, Problem> {
-        let tree = self.write_tree(&scratch.join("index"))?;
+    pub fn snapshot(&self, _operator: &str, private_dir: &Path) -> Result<OutgoingCommit, Problem> {
+        let tree = self.write_tree(&private_dir.join("index"))?;
         let committed = self.resolve("HEAD")?;
         if let Some(id) = committed.clone()
             && self.resolve(&format!("{id}^{{tree}}"))?.as_ref() == Some(&tree)

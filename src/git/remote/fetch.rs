@@ -54,8 +54,8 @@ pub fn remote_branch(git: &Git<'_>, remote: &str, branch: &str) -> Result<(), Pr
     Ok(())
 }
 
-/// Fetches the remote branch unless it is still at `known`, a commit that the repository has.
-/// Asking first costs a quarter of a fetch that finds nothing new.
+/// Fetches the remote branch unless it is still at `local_commit`. Asking first costs a quarter of
+/// a fetch that finds nothing new.
 ///
 /// # Errors
 /// As [`remote_branch`].
@@ -63,10 +63,10 @@ pub fn if_changed(
     git: &Git<'_>,
     remote: &str,
     branch: &str,
-    known: Option<&Commit>,
+    local_commit: Option<&Commit>,
 ) -> Result<FetchOutcome, Problem> {
     let id = remote_id(git, remote, branch)?;
-    if known.is_some_and(|known| known.id == id) {
+    if local_commit.is_some_and(|commit| commit.id == id) {
         return Ok(FetchOutcome::Unchanged);
     }
     remote_branch(git, remote, branch)?;

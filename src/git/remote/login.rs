@@ -114,13 +114,13 @@ pub(super) fn is_plain_host(host: &str) -> bool {
 }
 
 /// Builds the settings of a credential helper that replaces all others and answers for `host` only.
-/// `answer` is shell code, in which `$u` is set if git knows the user.
-pub(super) fn helper_for(protocol: &str, host: &str, answer: &str) -> [String; 2] {
+/// In the script, `$u` is set if git knows the user.
+pub(super) fn helper_for(protocol: &str, host: &str, answer_script: &str) -> [String; 2] {
     let helper = format!(
         "!f() {{ test \"$1\" = get || return 0; p= h= u=; \
          while IFS= read -r line && test -n \"$line\"; do case \"$line\" in \
          protocol={protocol}) p=1;; {host}) h=1;; username=*) u=1;; esac; done; \
-         test \"$p$h\" = 11 || return 0; {answer}; }}; f",
+         test \"$p$h\" = 11 || return 0; {answer_script}; }}; f",
         host = quoted(&format!("host={host}")),
     );
     ["credential.helper=".to_owned(), format!("credential.helper={helper}")]

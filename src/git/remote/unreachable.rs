@@ -41,21 +41,26 @@ pub(in crate::git) fn check_fetch(
     if done.ok() { Ok(()) } else { Err(problem(git, &remote_label(git, remote), branch, &done)) }
 }
 
-/// Builds the problem for a failed fetch. `remote` is a [`remote_label`].
-pub(in crate::git) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &Done) -> Problem {
+/// Builds the problem for a failed fetch.
+pub(in crate::git) fn problem(
+    git: &Git<'_>,
+    remote_label: &str,
+    branch: &str,
+    done: &Done,
+) -> Problem {
     let complaint = redact(&done.complaint());
     if GitMessage::NoRemoteRef.is_in(&complaint) {
-        return no_such_branch(remote, branch);
+        return no_such_branch(remote_label, branch);
     }
     if let Some(problem) = git.known_problem("fetch", &complaint) {
         return problem;
     }
     let top = git.top.display();
-    let name = remote.split(' ').next().unwrap_or(remote);
+    let name = remote_label.split(' ').next().unwrap_or(remote_label);
     if GitMessage::UntrustedHostKey.is_in(&complaint) {
         return Problem::setup(
             Cause::GitHostKey,
-            format!("the host key of remote {remote} is not trusted: {complaint}"),
+            format!("the host key of remote {remote_label} is not trusted: {complaint}"),
             "ask the server's operator for its host key, and only then put it into \
              repo.known_hosts_file (or the owner's known_hosts); this could be an attack",
         );
@@ -67,14 +72,14 @@ pub(in crate::git) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &
         );
         return Problem::setup(
             Cause::GitAuth,
-            format!("remote {remote} denied access: {complaint}"),
+            format!("remote {remote_label} denied access: {complaint}"),
             git.credentials.hint.clone().unwrap_or(by_hand),
         );
     }
     let is_missing = GitMessage::NoRepository.is_in(&complaint);
     let mount = is_missing.then(|| mount_for(&url_of(git, name).ok()?)).flatten();
     let resolution = mount.unwrap_or_else(|| match is_missing {
-        true if name == remote => format!(
+        true if name == remote_label => format!(
             "add it (`git -C {top} remote add {name} URL`), or correct repo.remote or repo.url"
         ),
         true => format!(
@@ -88,7 +93,7 @@ pub(in crate::git) fn problem(git: &Git<'_>, remote: &str, branch: &str, done: &
     });
     Problem::setup(
         Cause::GitFetch,
-        format!("cannot fetch {branch} from {remote}: {complaint}"),
+        format!("cannot fetch {branch} from {remote_label}: {complaint}"),
         format!("{resolution}; the last fetched target stays in use"),
     )
 }

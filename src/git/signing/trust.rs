@@ -171,15 +171,15 @@ fn verify_ssh(
     if verdict.is_err() { Ok(verdict) } else { verify_ssh_at(dir, signed, &[]) }
 }
 
-/// Verifies with ssh-keygen at the time that the option in `time` gives, or now.
+/// Verifies with ssh-keygen at the time of the option, or now if there is none.
 fn verify_ssh_at(
     dir: &SignatureDir<'_>,
     signed: &SignedCommit,
-    time: &[&str],
+    time_option: &[&str],
 ) -> Result<Verification, Problem> {
     let files = ["-s", "signature", "-f", "allowed_signers"];
     let find = ["-Y", "find-principals"];
-    let found = dir.run("ssh-keygen", &[&find[..], &files, time].concat(), b"")?;
+    let found = dir.run("ssh-keygen", &[&find[..], &files, time_option].concat(), b"")?;
     let mut output = found.complaint();
     if KeygenMessage::NoAccount.is_in(&output) {
         return Err(Problem::setup(
@@ -191,7 +191,7 @@ fn verify_ssh_at(
     let names = if found.ok() { found.text() } else { String::new() };
     for name in names.lines() {
         let verify = ["-Y", "verify", "-n", "git", "-I", name];
-        let args = [&verify[..], &files, time].concat();
+        let args = [&verify[..], &files, time_option].concat();
         let done = dir.run("ssh-keygen", &args, &signed.payload)?;
         if done.ok() {
             return Ok(Ok(()));

@@ -33,7 +33,7 @@ pub(in crate::git) struct ParentRepository {
 /// The prefix of the references that keep fetched commits, which need not be on a branch.
 const WANTED: &str = "refs/renew/wanted";
 
-/// Fetches a submodule's commit if it is missing. `described` is its name and URL in `.gitmodules`.
+/// Fetches a submodule's commit if it is missing.
 ///
 /// # Errors
 /// `submodule` when its declaration is invalid or the commit is not available.
@@ -41,29 +41,30 @@ pub(in crate::git) fn ensure_commit(
     git: &Git<'_>,
     id: &str,
     path: &str,
-    described: Option<&(String, String)>,
-    above: &ParentRepository,
+    declared_name_and_url: Option<&(String, String)>,
+    parent: &ParentRepository,
 ) -> Result<(ParentRepository, Commit), Problem> {
     let refusal = |why: &str, resolution: &str| {
         let message = format!("the submodule {path} cannot be fetched: {why}");
         Problem::setup(Cause::Submodule, message, resolution)
     };
     let fix = "correct .gitmodules and push that";
-    let (name, url) =
-        described.ok_or_else(|| refusal("its .gitmodules has no address for it", fix))?;
+    let (name, url) = declared_name_and_url
+        .ok_or_else(|| refusal("its .gitmodules has no address for it", fix))?;
     // The name becomes a folder in the git directory, and must not lie in that of another
     // submodule.
-    let place = place_of(name).filter(|_| !overlaps_another(git, &above.place, name));
+    let place = place_of(name).filter(|_| !overlaps_another(git, &parent.place, name));
     let place = place.ok_or_else(|| refusal(&format!("its name {name:?} is not allowed"), fix))?;
-    let place = above.place.join(place);
-    let address = resolved(&above.address, url)
+    let place = parent.place.join(place);
+    let address = resolved(&parent.address, url)
         .ok_or_else(|| refusal(&format!("its address {url} leads nowhere from here"), fix))?;
     let bare = BareUser::beside(git.credentials.token_for(&address));
     check_url(&address, bare).map_err(|problem| refusal(&problem.message, fix))?;
-    if above.depth >= DEPTH_MAX {
+    if parent.depth >= DEPTH_MAX {
         return Err(refusal("it is nested too deeply", "use fewer levels of submodules"));
     }
-    if above.depth == 0 && matches!(connected::connection(git, path.as_ref()), StoreLink::Foreign) {
+    if parent.depth == 0 && matches!(connected::connection(git, path.as_ref()), StoreLink::Foreign)
+    {
         let resolution = format!("move {path}/.git away if nobody needs it");
         return Err(refusal("there is another repository in its folder, or a link", &resolution));
     }
@@ -74,7 +75,7 @@ pub(in crate::git) fn ensure_commit(
         return Err(refusal(&format!("others can write in {}", here.display()), resolution));
     }
     let below =
-        ParentRepository { place, address, path: format!("{path}/"), depth: above.depth + 1 };
+        ParentRepository { place, address, path: format!("{path}/"), depth: parent.depth + 1 };
     if let Some(commit) = connected::open_store(git, &here).commit(id)? {
         return Ok((below, commit));
     }

@@ -258,12 +258,11 @@ fn move_submodules(git: &Git<'_>, moves: &Moves<'_>, moving: &[&Move]) -> Result
     Ok(())
 }
 
-/// Moves the submodule `git` to `target`. `known` is its entry in the parent's index. Returns the
-/// reference to local work that had to be saved.
+/// Moves the submodule `git` to `target`. Returns the reference to local work that had to be saved.
 fn move_submodule(
     git: &Git<'_>,
     target: &Commit,
-    known: Option<&Blob>,
+    parent_index_entry: Option<&Blob>,
     save_as: &str,
 ) -> Result<Option<String>, Problem> {
     partial_checkout::recover(git)?;
@@ -273,7 +272,7 @@ fn move_submodule(
     let (saved, is_whole) = restore_paths(git, &moves)?;
     let reference = match saved {
         Some(saved) => Some(saved.reference),
-        None => stash::save_submodule_commits(git, &from.head.id, known, save_as)?,
+        None => stash::save_submodule_commits(git, &from.head.id, parent_index_entry, save_as)?,
     };
     // HEAD moves only once every file is written.
     if is_whole && connected::checked_out_id(git).as_ref() != Some(&target.id) {

@@ -32,22 +32,23 @@ pub fn unlisted(git: &Git<'_>, listed: &[&str]) -> Vec<SavedWork> {
     found
 }
 
-/// Reads what a reference keeps in `owner`, which is `git` or one of its submodules.
-fn read(git: &Git<'_>, owner: &Git<'_>, reference: &str) -> Option<SavedWork> {
+/// Reads what a reference keeps.
+fn read(top_repo: &Git<'_>, repo_or_submodule: &Git<'_>, reference: &str) -> Option<SavedWork> {
     // A record of edits is a merge, whose first parent is what was checked out.
     let format = ["-m", "--first-parent", "--format=%p%x00%h %s", "--name-only", "-z"];
-    let shown = owner.check(&[&["show"], &format[..], &[reference, "--"]].concat()).ok()?;
+    let shown =
+        repo_or_submodule.check(&[&["show"], &format[..], &[reference, "--"]].concat()).ok()?;
     let text = shown.text();
     let mut fields = text.split_terminator('\0').map(|field| field.trim_start_matches('\n'));
     let (parents, subject) = (fields.next().unwrap_or_default(), fields.next());
     let mut work = LocalWork::default();
     if parents.contains(' ') {
-        let inside = git.inside(&owner.top).unwrap_or(&owner.top);
+        let inside = top_repo.inside(&repo_or_submodule.top).unwrap_or(&repo_or_submodule.top);
         work.edited = fields.map(|path| inside.join(path).display().to_string()).collect();
     } else {
         work.commits.extend(subject.map(str::to_owned));
     }
-    Some(SavedWork::new(owner, reference.to_owned(), work))
+    Some(SavedWork::new(repo_or_submodule, reference.to_owned(), work))
 }
 
 /// Deletes a reference to saved work from the tree or submodule whose git directory is

@@ -332,14 +332,14 @@ fn never_committed<'o>(
     Ok(unknown)
 }
 
-/// Searches the commits that the command `list` prints. The result contains each of `oids` that one
-/// of them added or removed.
+/// Searches the commits that `list_command` prints. The result contains each of `oids` that one of
+/// them added or removed.
 pub(super) fn added_or_removed(
     git: &Git<'_>,
-    list: &[&str],
+    list_command: &[&str],
     oids: &BTreeSet<&String>,
 ) -> Result<BTreeSet<String>, Problem> {
-    let commits = git.check(list)?.stdout;
+    let commits = git.check(list_command)?.stdout;
     let fixed = "diff-tree --stdin -r -m --root --raw --no-abbrev --no-renames --no-commit-id";
     let sought: Vec<&&String> = oids.iter().collect();
     let mut found = BTreeSet::new();

@@ -95,16 +95,17 @@ pub(crate) fn retain_committed(
     Ok(())
 }
 
-/// Takes paths out of the index, all or none. `head` tells the length of an id.
+/// Takes paths out of the index, all or none.
 pub(crate) fn untrack(
     git: &Git<'_>,
     head: &Commit,
     paths: &BTreeSet<String>,
 ) -> Result<(), Problem> {
-    let nothing = "0".repeat(head.id.len());
+    // Its length depends on the hash function of the repository.
+    let null_id = "0".repeat(head.id.len());
     let mut feed = Vec::new();
     for path in paths {
-        push_entry(&mut feed, "0", &nothing, path.as_ref());
+        push_entry(&mut feed, "0", &null_id, path.as_ref());
     }
     index::update(git, feed)
 }

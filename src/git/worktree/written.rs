@@ -41,11 +41,20 @@ pub(crate) struct ReleasedId {
     pub is_program: bool,
 }
 
-/// Some versions of each of some paths.
-type Versions = BTreeMap<String, Vec<Blob>>;
+type VersionsByPath = BTreeMap<String, Vec<Blob>>;
 
-/// The content of a path: the path, and an object id.
-type Content = (String, String);
+/// A content that a path has, or has had.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FileContent {
+    path: String,
+    oid: String,
+}
+
+/// A file with the id of its content, on disk or in the index.
+struct HashedFile<'m> {
+    change: &'m Move,
+    oid: String,
+}
 
 /// Returns true for a tracked regular file that differs from the commit. Starts no process.
 pub(crate) fn is_possible(git: &Git<'_>, change: &Move) -> bool {
@@ -69,78 +78,110 @@ pub(crate) fn find(
     released: &Released,
 ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
     let checked_out = index::checked_out(git, suspects.iter().map(|it| it.name.as_os_str()))?;
-    let history = History { git, target, released: released_versions(git, suspects, released)? };
-    let mut written = with_own_content(&history, suspects, &checked_out)?;
+    let released_versions = released_versions(git, suspects, released)?;
+    let history = History { git, target, released_versions };
+    let mut written_files = with_content_not_from_git(&history, suspects, &checked_out)?;
     for commit in released.commits.iter().filter(|it| **it != target.id) {
-        let converted = history.converted_by(commit, &written)?;
-        written.retain(|change| !converted.contains(&change.path));
+        let only_converted = history.paths_converted_by(commit, &written_files)?;
+        written_files.retain(|change| !only_converted.contains(&change.path));
     }
 
-    let mut indexed = Vec::new();
-    for change in written.iter().filter(|it| checked_out.contains_key(&it.name)) {
-        indexed.extend(change.indexed.as_ref().map(|blob| (*change, blob.oid.clone())));
+    let mut checked_out_files = Vec::new();
+    for change in &written_files {
+        if let Some(blob) = checked_out_version(change, &checked_out) {
+            checked_out_files.push(HashedFile { change, oid: blob.oid.clone() });
+        }
     }
-    let put_by_git = history.committed(&indexed)?;
+    let paths_put_by_git = history.committed_paths(&checked_out_files)?;
 
     let removed = untracking::removed(git, differences);
     let mut found = BTreeMap::new();
-    for Move { path, to, indexed, .. } in written {
-        let released = history.released.get(path).filter(|_| !put_by_git.contains(path));
-        // Of several releases, the first to have the target's version has moved the file for all.
-        let released =
-            released.and_then(|all| all.iter().max_by_key(|it| Some(*it) == to.as_ref()));
-        let Some(last) = released.or(indexed.as_ref()) else { continue };
-        let written = match to {
-            Some(to) if to == last => Written::Kept,
-            None if removed.contains_key(path) => Written::Removed,
+    for change in written_files {
+        let last_put = match paths_put_by_git.contains(&change.path) {
+            true => change.indexed.as_ref(),
+            false => history.last_released_version(change).or(change.indexed.as_ref()),
+        };
+        let Some(last_put) = last_put else { continue };
+        let written = match &change.to {
+            Some(in_target) if in_target == last_put => Written::Kept,
+            None if removed.contains_key(&change.path) => Written::Removed,
             Some(_) | None => Written::Contested,
         };
-        found.insert(path.clone(), (written, last.clone()));
+        found.insert(change.path.clone(), (written, last_put.clone()));
     }
     Ok(found)
 }
 
-/// Selects the files whose content git has not brought, and which is not the beginning of git's either. Git
-/// itself wrote the indexed version of those that are `checked_out`.
-fn with_own_content<'m>(
+/// The indexed version of a file, if git itself wrote that to the disk.
+fn checked_out_version<'m>(
+    change: &'m Move,
+    checked_out: &BTreeMap<OsString, u64>,
+) -> Option<&'m Blob> {
+    change.indexed.as_ref().filter(|_| checked_out.contains_key(&change.name))
+}
+
+/// Selects the files whose content git has not brought, and which is not the beginning of git's either.
+fn with_content_not_from_git<'m>(
     history: &History<'_>,
     suspects: &[&'m Move],
     checked_out: &BTreeMap<OsString, u64>,
 ) -> Result<Vec<&'m Move>, Problem> {
-    let (mut written, to_read): (Vec<&Move>, Vec<&Move>) =
+    let (grown, to_hash): (Vec<&Move>, Vec<&Move>) =
         suspects.iter().partition(|change| change.has_grown);
-    let put_by_git = |change: &'m Move| {
-        change.indexed.as_ref().filter(|_| checked_out.contains_key(&change.name))
-    };
-    let (mut contents, mut unread) = (Vec::new(), Vec::new());
-    for change in &to_read {
-        // Line endings and filters are judged by the version that the file most likely is.
-        let released = history.released.get(&change.path).and_then(|all| all.first());
-        let expected = put_by_git(change).or(released).or(change.indexed.as_ref());
-        match &change.on_disk {
-            Some(file) if expected == change.to.as_ref() => {
-                contents.push((*change, file.oid.clone()))
-            }
-            Some(_) | None => unread.extend(expected.map(|blob| (change.name.as_os_str(), blob))),
+    let (mut uncommitted, mut to_look_up) = (Vec::new(), Vec::new());
+    for file in hash_files(history, &to_hash, checked_out)? {
+        match is_changed_since_checkout(&file, checked_out) {
+            true => uncommitted.push(file.change),
+            false => to_look_up.push(file),
         }
     }
-    let mut hashes = worktree_hash::hash_paths(history.git, &unread)?;
-    for change in to_read {
-        contents.extend(hashes.remove(change.name.as_os_str()).map(|file| (change, file.oid)));
+    let committed = history.committed_paths(&to_look_up)?;
+    for file in to_look_up {
+        if !committed.contains(&file.change.path) {
+            uncommitted.push(file.change);
+        }
     }
 
-    let (rewritten, doubtful): (Vec<_>, Vec<_>) =
-        contents.into_iter().partition(|(change, oid)| {
-            put_by_git(change)
-                .is_some_and(|put| change.to.iter().chain([put]).all(|it| it.oid != *oid))
-        });
-    let committed = history.committed(&doubtful)?;
-    let mut own = Vec::from_iter(rewritten.iter().chain(&doubtful).map(|(change, _)| *change));
-    own.retain(|change| !committed.contains(&change.path));
-    let torn =
-        torn::among(history.git, &Vec::from_iter(own.iter().copied().cloned()), BTreeSet::new)?;
-    written.extend(own.into_iter().filter(|it| !torn.contains(&history.git.top.join(&it.name))));
-    Ok(written)
+    let differences = Vec::from_iter(uncommitted.iter().copied().cloned());
+    let torn = torn::among(history.git, &differences, BTreeSet::new)?;
+    uncommitted.retain(|change| !torn.contains(&history.git.top.join(&change.name)));
+    Ok([grown, uncommitted].concat())
+}
+
+/// Hashes the files on disk, and leaves out those that cannot be read.
+fn hash_files<'m>(
+    history: &History<'_>,
+    changes: &[&'m Move],
+    checked_out: &BTreeMap<OsString, u64>,
+) -> Result<Vec<HashedFile<'m>>, Problem> {
+    let (mut hashed, mut to_read) = (Vec::new(), Vec::new());
+    for change in changes {
+        // Line endings and filters are judged by the version that the file most likely is.
+        let expected = checked_out_version(change, checked_out)
+            .or(history.released_versions_of(&change.path).first())
+            .or(change.indexed.as_ref());
+        if let Some(hash) = &change.on_disk
+            && expected == change.to.as_ref()
+        {
+            hashed.push(HashedFile { change, oid: hash.oid.clone() });
+        } else if let Some(expected) = expected {
+            to_read.push((change.name.as_os_str(), expected));
+        }
+    }
+    let mut hashes = worktree_hash::hash_paths(history.git, &to_read)?;
+    for change in changes {
+        if let Some(hash) = hashes.remove(change.name.as_os_str()) {
+            hashed.push(HashedFile { change, oid: hash.oid });
+        }
+    }
+    Ok(hashed)
+}
+
+/// Returns true if git has checked a file out, and it now has neither that content nor the target's.
+fn is_changed_since_checkout(file: &HashedFile<'_>, checked_out: &BTreeMap<OsString, u64>) -> bool {
+    let Some(version) = checked_out_version(file.change, checked_out) else { return false };
+    let matches_target = file.change.to.as_ref().is_some_and(|blob| blob.oid == file.oid);
+    version.oid != file.oid && !matches_target
 }
 
 /// Looks up the `suspects` in what the releases have mounted.
@@ -148,9 +189,9 @@ fn released_versions(
     git: &Git<'_>,
     suspects: &[&Move],
     released: &Released,
-) -> Result<Versions, Problem> {
+) -> Result<VersionsByPath, Problem> {
     let paths = BTreeSet::from_iter(suspects.iter().map(|change| change.path.as_str()));
-    let mut versions = Versions::new();
+    let mut versions = VersionsByPath::new();
     for (mounted, ReleasedId { oid, is_program }) in &released.mounts {
         let folder = format!("{mounted}/");
         if paths.contains(mounted.as_str()) {
@@ -172,8 +213,8 @@ fn released_versions(
 /// Records of `<mode> <type> <oid>\t<path>\0`.
 pub(in crate::git) fn files_of_tree(text: &str) -> impl Iterator<Item = (&str, Blob)> {
     text.split_terminator('\0').filter_map(|record| {
-        let (head, name) = record.split_once('\t')?;
-        let [mode, _, oid] = head.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let (fields, name) = record.split_once('\t')?;
+        let [mode, _, oid] = fields.split(' ').collect::<Vec<_>>()[..] else { return None };
         Some((name, Blob::new(mode, oid)))
     })
 }
@@ -182,33 +223,51 @@ pub(in crate::git) fn files_of_tree(text: &str) -> impl Iterator<Item = (&str, B
 struct History<'a> {
     git: &'a Git<'a>,
     target: &'a Commit,
-    released: Versions,
+    released_versions: VersionsByPath,
 }
 
 impl History<'_> {
+    fn released_versions_of(&self, path: &str) -> &[Blob] {
+        self.released_versions.get(path).map_or(&[], Vec::as_slice)
+    }
+
+    /// Of several releases, the first to have the target's version has moved the file for all.
+    fn last_released_version(&self, change: &Move) -> Option<&Blob> {
+        let versions = self.released_versions_of(&change.path);
+        versions.iter().find(|it| Some(*it) == change.to.as_ref()).or(versions.last())
+    }
+
     /// Returns the paths that had the given content in some commit. Mostly the target or a release has it, or
     /// else git does not know it at all. Only the rest is searched for.
-    fn committed(&self, sought: &[(&Move, String)]) -> Result<BTreeSet<String>, Problem> {
-        let (mut committed, mut doubtful) = (BTreeSet::new(), BTreeSet::new());
-        for (Move { path, to, .. }, oid) in sought {
-            let mut usual = to.iter().chain(self.released.get(path).into_iter().flatten());
-            match usual.any(|blob| blob.oid == *oid) {
-                true => committed.insert(path.clone()),
-                false => doubtful.insert((path.clone(), oid.clone())),
-            };
+    fn committed_paths(&self, files: &[HashedFile<'_>]) -> Result<BTreeSet<String>, Problem> {
+        let (mut committed, mut to_search) = (BTreeSet::new(), BTreeSet::new());
+        for HashedFile { change, oid } in files {
+            let path = change.path.clone();
+            let mut known_versions = change.to.iter().chain(self.released_versions_of(&path));
+            if known_versions.any(|blob| blob.oid == *oid) {
+                committed.insert(path);
+            } else {
+                to_search.insert(FileContent { path, oid: oid.clone() });
+            }
         }
-        self.retain_stored(&mut doubtful)?;
-        if !doubtful.is_empty() {
-            let found =
-                self.contents_of(&Vec::from_iter(doubtful.iter().map(|(path, _)| &**path)))?;
-            committed.extend(doubtful.intersection(&found).map(|(path, _)| path.clone()));
+        self.retain_existing_objects(&mut to_search)?;
+        if to_search.is_empty() {
+            return Ok(committed);
+        }
+        let paths = Vec::from_iter(to_search.iter().map(|content| content.path.as_str()));
+        for content in to_search.intersection(&self.past_contents_of(&paths)?) {
+            committed.insert(content.path.clone());
         }
         Ok(committed)
     }
 
     /// Returns those `files` that are a released version as the attributes of an earlier `commit` convert it. A
     /// hash does not show that once the filter or the line endings have changed.
-    fn converted_by(&self, commit: &str, files: &[&Move]) -> Result<BTreeSet<String>, Problem> {
+    fn paths_converted_by(
+        &self,
+        commit: &str,
+        files: &[&Move],
+    ) -> Result<BTreeSet<String>, Problem> {
         let files = Vec::from_iter(files.iter().filter(|change| !change.has_grown));
         let names = Vec::from_iter(files.iter().map(|change| change.name.as_os_str()));
         let mut converted = BTreeSet::new();
@@ -217,11 +276,11 @@ impl History<'_> {
         }
         let attributes = Attributes::of(self.git, commit, names)?;
         for Move { path, name, .. } in files {
-            for version in self.released.get(path).into_iter().flatten() {
-                let put = attributes.convert(name, &version.oid, None)?;
-                let found =
-                    self.git.files().read(&self.git.top.join(name), put.stdout.len() as u64 + 1);
-                if put.ok() && found.is_ok_and(|content| content == put.stdout) {
+            for version in self.released_versions_of(path) {
+                let conversion = attributes.convert(name, &version.oid, None)?;
+                let bytes_max = conversion.stdout.len() as u64 + 1;
+                let on_disk = self.git.files().read(&self.git.top.join(name), bytes_max);
+                if conversion.ok() && on_disk.is_ok_and(|content| content == conversion.stdout) {
                     converted.insert(path.clone());
                 }
             }
@@ -230,33 +289,35 @@ impl History<'_> {
     }
 
     /// Keeps the contents for which git has an object. A partial clone would ask its remote for the others.
-    fn retain_stored(&self, contents: &mut BTreeSet<Content>) -> Result<(), Problem> {
+    fn retain_existing_objects(&self, contents: &mut BTreeSet<FileContent>) -> Result<(), Problem> {
         if contents.is_empty() || self.git.is_partial() {
             return Ok(());
         }
-        let feed: String = contents.iter().flat_map(|(_, oid)| [oid, "\n"]).collect();
+        let oid_lines: String = contents.iter().flat_map(|it| [it.oid.as_str(), "\n"]).collect();
         let args = ["cat-file", "--batch-check=%(objectname)"];
-        let answers = self.git.check_with_input(&args, Some(feed.into_bytes()))?.text();
-        let stored = BTreeSet::from_iter(answers.lines());
-        contents.retain(|(_, oid)| stored.contains(oid.as_str()));
+        let output = self.git.check_with_input(&args, Some(oid_lines.into_bytes()))?.text();
+        let existing = BTreeSet::from_iter(output.lines());
+        contents.retain(|content| existing.contains(content.oid.as_str()));
         Ok(())
     }
 
     /// Lists all that these paths have held: before the target, in pushes, and on the branches of the remote,
     /// also before those were rewritten.
-    fn contents_of(&self, paths: &[&str]) -> Result<BTreeSet<Content>, Problem> {
+    fn past_contents_of(&self, paths: &[&str]) -> Result<BTreeSet<FileContent>, Problem> {
         let former_tips = self.git.run(&["rev-list", "--walk-reflogs", "--remotes"])?.stdout;
-        let pushed = format!("--glob={PUSHED_REFS}");
-        let list = ["rev-list", "--full-history", "--ignore-missing", "--stdin", "--remotes"];
-        let diff =
+        let pushed_refs = format!("--glob={PUSHED_REFS}");
+        let rev_list = ["rev-list", "--full-history", "--ignore-missing", "--stdin", "--remotes"];
+        let diff_tree =
             "diff-tree --stdin -r -m --root --raw -z --no-abbrev --no-renames --no-commit-id --";
         let mut contents = BTreeSet::new();
         for chunk in paths.chunks(index::PATHS_MAX) {
-            let args = [&list[..], &[&pushed, &self.target.id, "--"], chunk].concat();
+            let args = [&rev_list[..], &[&pushed_refs, &self.target.id, "--"], chunk].concat();
             let commits = self.git.check_with_input(&args, Some(former_tips.clone()))?.stdout;
-            let args = Vec::from_iter(diff.split(' ').chain(chunk.iter().copied()).map(OsStr::new));
+            let args =
+                Vec::from_iter(diff_tree.split(' ').chain(chunk.iter().copied()).map(OsStr::new));
             for line in parse_raw(&self.git.check_with_input(&args, Some(commits))?.stdout) {
-                contents.insert((line.name.to_string_lossy().into_owned(), line.new.oid));
+                let path = line.name.to_string_lossy().into_owned();
+                contents.insert(FileContent { path, oid: line.new.oid });
             }
         }
         Ok(contents)

@@ -14,10 +14,10 @@ const OF_HOSTS: &[&str] = &["hosts", "machines"];
 /// Folders beside those of hosts that are for all of them.
 const FOR_ALL: &[&str] = &["all", "common", "global", "shared"];
 
-/// Sets `hosts` of the stacks below the folders of hosts, if there are several. `hostname` is ours.
-pub fn assign(tree: &Tree, hostname: &str, draft: &mut Draft) {
-    by_folder_above(tree, hostname, draft);
-    of_variants(tree, hostname, draft);
+/// Sets `hosts` of the stacks below the folders of hosts, if there are several.
+pub fn assign(tree: &Tree, own_hostname: &str, draft: &mut Draft) {
+    by_folder_above(tree, own_hostname, draft);
+    of_variants(tree, own_hostname, draft);
 }
 
 /// Finds sibling folders that are one stack for different hosts. They share the project, and either a
@@ -27,7 +27,7 @@ fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
     let mut twins: BTreeMap<(PathBuf, String, String), BTreeSet<PathBuf>> = BTreeMap::new();
     for service in draft.services.iter().filter(|it| it.hosts.is_empty()) {
         let (folder, files) = (service.folder(), service.compose_files.concat());
-        let Some(project) = meant_project(tree, service) else { continue };
+        let Some(project) = intended_project(tree, service) else { continue };
         let mut shared = BTreeSet::new();
         for file in tree.with_named_yaml(files) {
             shared.extend(tree.yaml(&file).keys(&["services"]).into_iter().map(str::to_owned));
@@ -62,7 +62,7 @@ fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
 }
 
 /// The project that a stack is told to have, also by a sample of its `.env` or by the default of a variable.
-pub fn meant_project(tree: &Tree, service: &DraftService) -> Option<String> {
+pub fn intended_project(tree: &Tree, service: &DraftService) -> Option<String> {
     let sample = || tree.text(&tree.env_or_sample(service.folder()));
     let name = (service.compose_project_name.clone())
         .or_else(|| tree.declared_project(&service.compose_files.concat()))

@@ -52,7 +52,7 @@ pub fn examine(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Op
     let is_named = UPDATERS.iter().chain(CONSOLES).any(|tool| *tool == folder);
     let tool = updaters.first().or(consoles.first()).filter(|_| others.is_empty());
     if let Some(tool) = Some(&folder).filter(|_| is_named).or(tool)
-        && !draft.selection.names(tree, service.folder())
+        && !draft.selection.names_folder(tree, service.folder())
     {
         return Some(format!("{tool} is a deploy tool, and would work against renew"));
     }

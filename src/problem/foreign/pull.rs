@@ -72,9 +72,10 @@ const FAILURES: &[(Cause, &[&str])] = &[
     (Cause::ImageNotFound, &["manifest unknown", "name unknown", "not found", "does not exist"]),
 ];
 
-/// Returns the cause of a failed pull. `names` are the path segments and the tag of the image.
-pub fn pull_cause(message: &str, names: &[&str]) -> Cause {
-    let message = without_names(message, names);
+/// Returns the cause of a failed pull. The path segments and the tag of the image do not count as
+/// words of the message.
+pub fn pull_cause(message: &str, image_name_parts: &[&str]) -> Cause {
+    let message = without_names(message, image_name_parts);
     for (cause, phrases) in FAILURES {
         if phrases.iter().any(|phrase| message.contains(phrase)) {
             return cause.clone();

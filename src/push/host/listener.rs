@@ -31,7 +31,7 @@ const LIMITS: Limits = Limits {
 /// The longest silence within a request, and the time for an answer or for a body that is no pack.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Listens at `address` until `ending`; `listening` is called once it does.
+/// Listens at `address` until `ending`.
 ///
 /// # Errors
 /// Fails if the address cannot be used.
@@ -39,7 +39,7 @@ pub fn serve(
     host: &Arc<PushHost>,
     address: SocketAddr,
     ending: &StoppableWait,
-    listening: &dyn Fn(),
+    on_listening: &dyn Fn(),
 ) -> Result<(), Problem> {
     let fail = |cause: io::Error| {
         let message = format!("cannot listen for pushes on {address}: {cause}");
@@ -47,7 +47,7 @@ pub fn serve(
     };
     let listener = server::bind(address).map_err(fail)?;
     log::info!("listening for pushes on {}", listener.local_addr().map_err(fail)?);
-    listening();
+    on_listening();
     host.resume_last();
     let host = Arc::clone(host);
     let serve = Arc::new(move |connection: &mut Connection| {

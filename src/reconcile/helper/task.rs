@@ -15,7 +15,7 @@ use crate::problem::Problem;
 use crate::stacks::stack::own;
 use crate::state::repository::commits;
 use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::helper::{Haste, HelperRequest};
+use crate::state::self_update::helper::{HelperRequest, SkippedDelays};
 use crate::state::self_update::slot_dir::SlotDir;
 use crate::state::{Quarantine, Record, StateDir};
 use crate::sys::container;
@@ -36,7 +36,7 @@ pub(crate) struct RunTriggers {
     containers: Vec<(ContainerId, State, u64, Option<HealthStatus>)>,
     record_written_at: Option<DateTime<Utc>>,
     head: Option<(String, String)>,
-    haste: Haste,
+    haste: SkippedDelays,
 }
 
 impl<'a> HelperTask<'a> {
@@ -50,7 +50,7 @@ impl<'a> HelperTask<'a> {
         Some(HelperTask { clients, config, service, key, state: StateDir::at(&config.state_dir) })
     }
 
-    pub fn haste(&self) -> Haste {
+    pub fn haste(&self) -> SkippedDelays {
         HelperRequest::stored(&self.state).map(|request| request.haste).unwrap_or_default()
     }
 
@@ -148,9 +148,9 @@ impl<'a> HelperTask<'a> {
     }
 
     /// Notes that a run has taken place, which has used up its `haste`.
-    pub fn answer(&self, haste: Haste) -> Result<(), Problem> {
+    pub fn answer(&self, haste: SkippedDelays) -> Result<(), Problem> {
         let Some(request) = HelperRequest::stored(&self.state) else { return Ok(()) };
-        let haste = if request.haste == haste { Haste::None } else { request.haste };
+        let haste = if request.haste == haste { SkippedDelays::None } else { request.haste };
         let answered = HelperRequest { is_answered: true, haste, ..request.clone() };
         if answered == request { Ok(()) } else { answered.store(&self.state) }
     }

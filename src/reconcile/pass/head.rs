@@ -18,7 +18,7 @@ use crate::problem::Problem;
 use crate::reconcile::context::Context;
 use crate::stacks::resolve::reuse;
 use crate::stacks::source::target::{TargetChoice, config_path};
-use crate::state::repository::head::{Duty, Head, HeadService, Unnamed};
+use crate::state::repository::head::{Head, HeadService, ServiceMode, Unnamed};
 use crate::state::runs::compared::headline;
 use crate::sys::disk::lock::Lock;
 use crate::sys::sha256::sha256;
@@ -68,13 +68,13 @@ fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnam
 }
 
 /// What renew does with a service. A leaving service is one whose folder has left git.
-fn duty(service: &Service) -> Duty {
+fn duty(service: &Service) -> ServiceMode {
     if service.is_observed() {
-        Duty::Observe
+        ServiceMode::Observe
     } else if service.is_leaving() {
-        Duty::TakeDown
+        ServiceMode::TakeDown
     } else {
-        Duty::Deploy
+        ServiceMode::Deploy
     }
 }
 

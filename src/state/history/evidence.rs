@@ -33,9 +33,9 @@ pub struct ContainerEvidence {
 }
 
 impl ContainerEvidence {
-    /// Its compose service, with the image if `all` has the output of another one too.
-    pub(crate) fn subject(&self, all: &[ContainerEvidence]) -> String {
-        let is_ambiguous = all
+    /// Its compose service, with the image if `all_evidence` has the output of another one too.
+    pub(crate) fn subject(&self, all_evidence: &[ContainerEvidence]) -> String {
+        let is_ambiguous = all_evidence
             .iter()
             .any(|it| it.compose_service == self.compose_service && it.image != self.image);
         match self.image.as_ref().filter(|_| is_ambiguous) {

@@ -225,14 +225,14 @@ pub(crate) fn keep_networks(projects: &mut Projects, present: &Projects) {
     }
 }
 
-/// Gives the compose services of the image `old` the image `new`, which no registry has.
-pub(crate) fn replace_image(projects: &mut Projects, old: &str, new: &str) {
+/// Gives the compose services of the image `old_id` the image `new_id`, which no registry has.
+pub(crate) fn replace_image(projects: &mut Projects, old_id: &str, new_id: &str) {
     for past in projects
         .values_mut()
         .flat_map(|it| it.services.values_mut())
-        .filter(|past| past.image_id == old)
+        .filter(|past| past.image_id == old_id)
     {
-        new.clone_into(&mut past.image_id);
+        new_id.clone_into(&mut past.image_id);
         past.image_digests.clear();
     }
 }

@@ -36,20 +36,20 @@ pub(crate) fn first_run(state: &StateDir) -> Option<DateTime<Utc>> {
     state.root().join(FIRST_HEAD).metadata().and_then(|meta| meta.modified()).ok().map(Into::into)
 }
 
-/// Stores the new head if it changed, and `first` as the first head if there is none yet.
+/// Stores the new head if it changed, and `first_head` if there is none yet.
 ///
 /// # Errors
 /// Fails if a file cannot be replaced.
 pub fn save_head(
     state: &StateDir,
     _repository: &Lock,
-    first: &str,
+    first_head: &str,
     commit: &str,
     tree: &str,
 ) -> Result<(), Problem> {
     let path = state.root().join(FIRST_HEAD);
     if !path.exists() {
-        file::write(&path, format!("{first}\n").as_bytes())?;
+        file::write(&path, format!("{first_head}\n").as_bytes())?;
     }
     if head(state).is_some_and(|(id, tree_id)| id == commit && tree_id == tree) {
         return Ok(());

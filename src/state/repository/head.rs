@@ -52,7 +52,7 @@ pub(crate) struct Unnamed {
 /// One service at the head.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct HeadService {
-    pub duty: Duty,
+    pub duty: ServiceMode,
     /// A hash of what the commit decides about it outside the footprints of its stacks: which compose
     /// files it has, and its settings.
     pub layout: String,
@@ -61,7 +61,7 @@ pub(crate) struct HeadService {
 /// What a commit asks renew to do with a service.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Duty {
+pub(crate) enum ServiceMode {
     Deploy,
     Observe,
     TakeDown,
@@ -103,10 +103,10 @@ impl Head {
 
     /// Returns true if a `service` is only observed.
     pub fn observes(&self, service: &str) -> bool {
-        self.services.get(service).is_some_and(|it| it.duty == Duty::Observe)
+        self.services.get(service).is_some_and(|it| it.duty == ServiceMode::Observe)
     }
 
-    /// Returns true if a `service` has the same duty and files here as when it was `compared`.
+    /// Returns true if a `service` has the same mode and files here as when it was `compared`.
     pub fn upholds(&self, service: &str, compared: &Compared) -> bool {
         if compared.is_observed != self.observes(service) {
             return false;

@@ -24,7 +24,7 @@ pub(crate) struct HelperRequest {
     pub tries: u32,
     /// The start of the last of them.
     pub at: DateTime<Utc>,
-    pub haste: Haste,
+    pub haste: SkippedDelays,
     /// True if the helper has made its runs, which have reported their own errors.
     pub is_answered: bool,
 }
@@ -32,13 +32,15 @@ pub(crate) struct HelperRequest {
 /// The delays that the next run of the helper skips, as the run that has asked for it did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Haste {
+pub(crate) enum SkippedDelays {
     #[default]
     None,
-    /// A person has typed the command, so no back-off counts.
-    Asked,
-    /// The command had `--now`.
-    Now,
+    /// A person has typed the command.
+    #[serde(rename = "asked")]
+    BackOff,
+    /// The command had `--now`, which also takes images of any age.
+    #[serde(rename = "now")]
+    BackOffAndWindows,
 }
 
 impl StateFile for HelperRequest {}
@@ -84,7 +86,7 @@ mod tests {
             container: "renew-helper".to_owned(),
             work: "0f".to_owned(),
             tries: 2,
-            haste: Haste::Now,
+            haste: SkippedDelays::BackOffAndWindows,
             ..HelperRequest::default()
         };
         request.store(&state).unwrap();

@@ -104,8 +104,8 @@ pub fn render(value: &impl Serialize) -> Vec<u8> {
     text
 }
 
-/// Fails if the `format` of a file is above `known`: a newer renew wrote it.
-pub fn check_format(text: &[u8], known: u32, path: &Path) -> Result<(), Problem> {
+/// Fails if the `format` of a file is above `format_max`: a newer renew wrote it.
+pub fn check_format(text: &[u8], format_max: u32, path: &Path) -> Result<(), Problem> {
     #[derive(Deserialize)]
     struct Version {
         format: u32,
@@ -116,9 +116,9 @@ pub fn check_format(text: &[u8], known: u32, path: &Path) -> Result<(), Problem>
     }
     let path = path.display();
     match serde_json::from_slice(text) {
-        Ok(Version { format }) if format > known => Err(Problem::setup(
+        Ok(Version { format }) if format > format_max => Err(Problem::setup(
             Cause::StateNewer,
-            format!("{path} has format {format}, and this renew knows formats up to {known}"),
+            format!("{path} has format {format}, and this renew knows formats up to {format_max}"),
             "upgrade renew; the file was left as it is",
         )),
         Ok(_) | Err(_) => Ok(()),

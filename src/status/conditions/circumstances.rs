@@ -5,8 +5,7 @@ use crate::status::host::HostStatus;
 
 pub(super) struct Circumstances<'a> {
     pub status: &'a HostStatus,
-    /// The reason why the engine has not answered.
-    pub silence: Option<&'a Problem>,
+    pub engine_error: Option<&'a Problem>,
     /// True if nobody has looked after some service for a long time.
     pub have_runs_stopped: bool,
 }
@@ -15,6 +14,7 @@ impl Circumstances<'_> {
     /// The problem of the engine, if that leaves open whether a service runs. A daemon reports it itself.
     pub fn doubt(&self) -> Option<&Problem> {
         let HostStatus { live, services, .. } = self.status;
-        self.silence.filter(|_| live.is_none() && services.iter().any(|it| it.is_believed_to_run()))
+        self.engine_error
+            .filter(|_| live.is_none() && services.iter().any(|it| it.is_believed_to_run()))
     }
 }

@@ -29,8 +29,8 @@ const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 /// A host with the service `shop`, whose `web` runs as git declares.
 struct Host {
     status: HostStatus,
-    stored: Vec<(Kind, Attention)>,
-    silence: Option<Problem>,
+    stored_problems: Vec<(Kind, Attention)>,
+    engine_error: Option<Problem>,
 }
 
 /// A change to that host, and the conditions that follow.
@@ -59,7 +59,7 @@ const CASES: &[Case] = &[
     (|it| { it.roll_back(); it.sees(Health::Stopped, IncidentKind::Stopped) },
         &[(Quarantined, Urgent), (Stopped, Warning)]),
     (|it| { it.roll_back(); it.read(NotRunning) }, &[(NotRunning, Urgent), (Quarantined, Urgent)]),
-    (|it| { it.roll_back(); it.silence = Some(problem(Cause::Engine)) },
+    (|it| { it.roll_back(); it.engine_error = Some(problem(Cause::Engine)) },
         &[(Quarantined, Urgent), (SilentEngine, Warning)]),
     (|it| it.last(json!({ "result": "refused", "gate": "refused" })), &[(Gate, Urgent)]),
     (|it| it.last(json!({ "result": "refused" })), &[(Refused, Urgent)]),
@@ -93,11 +93,11 @@ const CASES: &[Case] = &[
     (|it| { it.hang(); it.shop().answers.sight = None }, &[(StaysUnhealthy, Urgent), (UnknownHealth, Shown)]),
     (|it| { it.hang(); it.shop().answers.sight = Host::well().shop().answers.sight.take() },
         &[(WasUnhealthy, Warning)]),
-    (|it| it.silence = Some(problem(Cause::EngineNotRunning)), &[(NoEngine, Urgent)]),
-    (|it| { it.silence = Some(problem(Cause::EngineNotRunning)); it.daemon(); }, &[]),
+    (|it| it.engine_error = Some(problem(Cause::EngineNotRunning)), &[(NoEngine, Urgent)]),
+    (|it| { it.engine_error = Some(problem(Cause::EngineNotRunning)); it.daemon(); }, &[]),
     (|it| {
-        it.silence = Some(problem(Cause::EngineNotRunning));
-        it.stored.push((Pass, problem(Cause::EngineNotRunning).into()));
+        it.engine_error = Some(problem(Cause::EngineNotRunning));
+        it.stored_problems.push((Pass, problem(Cause::EngineNotRunning).into()));
     }, &[(Pass, Urgent)]),
     (|it| {
         it.shop().answers.head = Some(Arc::new(Head::default()));
@@ -179,13 +179,13 @@ impl Host {
         shop.answers.sight = Some(ServiceSight { health, ..ServiceSight::default() });
         let at = DateTime::UNIX_EPOCH + TimeDelta::days(1);
         let status = HostStatus { services: vec![shop], at, ..HostStatus::default() };
-        let mut host = Host { status, stored: Vec::new(), silence: None };
+        let mut host = Host { status, stored_problems: Vec::new(), engine_error: None };
         host.last(json!({}));
         host
     }
 
     fn conditions(&self) -> Conditions {
-        Conditions::of(&self.status, &self.stored, self.silence.as_ref())
+        Conditions::of(&self.status, &self.stored_problems, self.engine_error.as_ref())
     }
 
     fn shop(&mut self) -> &mut ServiceStatus {
@@ -197,7 +197,7 @@ impl Host {
     }
 
     fn read(&mut self, kind: Kind) {
-        self.stored.push((kind, Attention::new(None, "key", "", "")));
+        self.stored_problems.push((kind, Attention::new(None, "key", "", "")));
     }
 
     /// Sets the last run: a good one, but for these `keys`.

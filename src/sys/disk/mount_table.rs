@@ -22,16 +22,17 @@ impl MountEntry {
     }
 }
 
-/// The place of a disk that the `host` has mounted over `path`, while `ours` still show what lies under it.
+/// The place of a disk that the host has mounted over `path`, while our mounts still show what lies
+/// under it.
 pub(in crate::sys) fn disk_over<'h>(
     path: &Path,
-    ours: &[MountEntry],
-    host: &'h [MountEntry],
+    own_mounts: &[MountEntry],
+    host_mounts: &'h [MountEntry],
 ) -> Option<&'h Path> {
-    let (own, disk) = (innermost(ours, path)?, innermost(host, path)?);
+    let (own, disk) = (innermost(own_mounts, path)?, innermost(host_mounts, path)?);
     let is_within = disk.place.starts_with(&own.place);
     // A disk further up proves nothing by itself, because a link on it may lead to another.
-    let is_hidden = host.iter().any(|it| it.shows(path) == own.shows(path));
+    let is_hidden = host_mounts.iter().any(|it| it.shows(path) == own.shows(path));
     (disk.shows(path) != own.shows(path) && (is_within || is_hidden)).then_some(&disk.place)
 }
 

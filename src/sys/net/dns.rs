@@ -206,8 +206,8 @@ fn names_of(hostname: &str, hosts: &str, resolv_conf: &str) -> Vec<String> {
 /// The words of each line, comments left out.
 fn settings(text: &str) -> impl Iterator<Item = Vec<&str>> {
     text.lines().map(|line| {
-        let meant = line.split(['#', ';']).next().unwrap_or_default();
-        meant.split_whitespace().collect()
+        let before_comment = line.split(['#', ';']).next().unwrap_or_default();
+        before_comment.split_whitespace().collect()
     })
 }
 

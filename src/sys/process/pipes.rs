@@ -15,7 +15,7 @@ const STDERR_BYTES_KEPT: usize = 64 << 10;
 /// The three pipes to a child, served without threads.
 pub struct Pipes {
     to: Option<std::process::ChildStdin>,
-    feed: Vec<u8>,
+    input: Vec<u8>,
     out: Option<std::process::ChildStdout>,
     err: Option<std::process::ChildStderr>,
     /// The standard output so far.
@@ -29,14 +29,14 @@ pub struct Pipes {
 }
 
 impl Pipes {
-    /// Takes the pipes of a fresh child; `feed` is what it will read.
+    /// Takes the pipes of a fresh child.
     ///
     /// # Errors
     /// Fails if standard input cannot be made non-blocking.
-    pub fn take(child: &mut Child, feed: Option<&[u8]>) -> io::Result<Pipes> {
+    pub fn take(child: &mut Child, input: Option<&[u8]>) -> io::Result<Pipes> {
         let pipes = Pipes {
             to: child.stdin.take(),
-            feed: feed.unwrap_or_default().to_vec(),
+            input: input.unwrap_or_default().to_vec(),
             out: child.stdout.take(),
             err: child.stderr.take(),
             stdout: Vec::new(),
@@ -146,17 +146,17 @@ impl Pipes {
     /// other failure the pipe stays open, or the child would take half of its input for all of it.
     fn write_some(&mut self) -> io::Result<()> {
         let Some(pipe) = &mut self.to else { return Ok(()) };
-        match pipe.write(&self.feed) {
+        match pipe.write(&self.input) {
             Ok(n) => {
-                self.feed.drain(..n);
+                self.input.drain(..n);
             }
             Err(cause) => match cause.kind() {
                 io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted => {}
-                io::ErrorKind::BrokenPipe => self.feed.clear(),
+                io::ErrorKind::BrokenPipe => self.input.clear(),
                 _ => return Err(cause),
             },
         }
-        if self.feed.is_empty() {
+        if self.input.is_empty() {
             self.to = None;
         }
         Ok(())

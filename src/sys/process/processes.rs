@@ -104,10 +104,10 @@ fn usage_of(pid: &str) -> ProcessUsage {
     }
 }
 
-/// The bytes that the process or thread with this `folder` has read from disks and written to them.
-fn disk_bytes(folder: &Path) -> u64 {
+/// The bytes that a process or thread has read from disks and written to them.
+fn disk_bytes(proc_folder: &Path) -> u64 {
     let mut sum = 0_u64;
-    for line in fs::read_to_string(folder.join("io")).unwrap_or_default().lines() {
+    for line in fs::read_to_string(proc_folder.join("io")).unwrap_or_default().lines() {
         if let Some(("read_bytes" | "write_bytes", bytes)) = line.split_once(": ") {
             sum = sum.saturating_add(bytes.parse().unwrap_or(0));
         }

@@ -2,13 +2,16 @@
 
 use std::thread;
 
-/// Returns the results of `here`, which runs on this thread, and of `beside`, which must only read:
-/// it runs afterwards if there is no thread for it, or if that thread panics.
-pub fn overlap<A, B: Send>(here: impl FnOnce() -> A, beside: impl Fn() -> B + Sync) -> (A, B) {
+/// Returns the results of both. `on_other_thread` must only read: it runs afterwards if there is no
+/// thread for it, or if that thread panics.
+pub fn overlap<A, B: Send>(
+    on_this_thread: impl FnOnce() -> A,
+    on_other_thread: impl Fn() -> B + Sync,
+) -> (A, B) {
     thread::scope(|threads| {
-        let thread = thread::Builder::new().spawn_scoped(threads, &beside);
-        let first = here();
-        (first, thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(&beside))
+        let thread = thread::Builder::new().spawn_scoped(threads, &on_other_thread);
+        let first = on_this_thread();
+        (first, thread.ok().and_then(|thread| thread.join().ok()).unwrap_or_else(&on_other_thread))
     })
 }
 

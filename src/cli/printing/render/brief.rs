@@ -2,7 +2,7 @@
 //! number of stacks. Every action with a step has its row.
 
 use crate::cli::printing::diagnostics::key_behind;
-use crate::cli::printing::group::{Detail, Item, by_cause, classes, distinct, some_names};
+use crate::cli::printing::group::{Detail, Item, Line, by_cause, distinct, partition, some_names};
 use crate::decide::plan::{Action, Gist, Reason, Step};
 use crate::problem::Problem;
 use crate::reconcile::{Report, ServiceReport};
@@ -27,13 +27,13 @@ impl<'r> Omitted<'r> {
             idle.extend(actions.map(|action| (service.name.as_str(), action)));
         }
         let mut omitted = Omitted::default();
-        for class in classes(idle, |a, b| kind(a.1) == kind(b.1)) {
+        for class in partition(idle, |a, b| kind(a.1) == kind(b.1)) {
             let (names, actions): (Vec<&str>, Vec<&Action>) = class.into_iter().unzip();
             if !detail.folds(distinct(names.clone()).len(), actions.len()) {
                 continue;
             }
             let Some((reason, cause)) = kind(actions[0]) else {
-                for same in classes(&actions, |a, b| a.reason == b.reason) {
+                for same in partition(&actions, |a, b| a.reason == b.reason) {
                     omitted.counts.push(format!("{} {}", same.len(), same[0].reason));
                 }
                 omitted.actions.extend(actions);
@@ -102,14 +102,15 @@ fn warnings(report: &Report, detail: Detail) -> Vec<String> {
     }
     let mut lines = Vec::new();
     for group in by_cause(&items, detail) {
-        for (at, names) in &group.lines {
-            let (Item { cause, message, .. }, names) = (&items[*at], names.join(", ") + ": ");
+        for Line { item_index, services: names } in &group.lines {
+            let (Item { cause, message, .. }, names) =
+                (&items[*item_index], names.join(", ") + ": ");
             // Some begin with their compose project, which often has the name of the service.
             let text = message.strip_prefix(names.as_str()).unwrap_or(message);
             lines.push(format!("note: {names}{text}{}", key_behind(message, cause)));
         }
-        lines.extend(group.rest.map(|rest| format!("    {}", rest.line())));
-        let remedy = items[group.first].remedy;
+        lines.extend(group.omitted.map(|omitted| format!("    {}", omitted.line())));
+        let remedy = items[group.first_index].remedy;
         let mut errors = report.services.iter().filter_map(|service| service.error.as_ref());
         if errors.all(|error| error.resolution != remedy) {
             lines.push(format!("  -> {remedy}"));

@@ -79,10 +79,10 @@ fn data_of(
     (!all.is_empty()).then(|| all.join(", "))
 }
 
-/// Describes the effect on one mount. `successor` holds the mounts declared in the new project.
-fn describe_mount(mount: &Mount, successor: Option<&Mounts>) -> String {
+/// Describes the effect on one mount.
+fn describe_mount(mount: &Mount, new_project_mounts: Option<&Mounts>) -> String {
     let Mount { target, source } = mount;
-    let Some(mounts) = successor else {
+    let Some(mounts) = new_project_mounts else {
         return format!("{target} is {source} and would stay behind");
     };
     match (source, moved(mount, mounts, None)) {

@@ -122,7 +122,7 @@ fn unpack(word: u64) -> [i32; 2] {
 }
 
 impl Days {
-    /// Combines the three fields. `at` is the offset of the day of month in the whole text.
+    /// Combines the three fields.
     ///
     /// If neither day field begins with `*`, either is enough; otherwise both must match, which a
     /// bare `*` always does.
@@ -130,7 +130,7 @@ impl Days {
         date: CronField,
         month: CronField,
         weekday: CronField,
-        at: usize,
+        date_offset: usize,
     ) -> Result<Days, ScheduleError> {
         let every_date = CronField { bits: 0xFFFF_FFFE, star: true };
         let every_weekday = CronField { bits: 0x7F, star: true };
@@ -148,8 +148,11 @@ impl Days {
             listed.push(ask_for(every_date, month, weekday)?);
         }
         if listed.is_empty() {
-            return Err(ScheduleError::new(at, "no month it names has such a day: it never runs")
-                .hint("April, June, September and November have 30 days, February 28 or 29"));
+            return Err(ScheduleError::new(
+                date_offset,
+                "no month it names has such a day: it never runs",
+            )
+            .hint("April, June, September and November have 30 days, February 28 or 29"));
         }
         let key = date.bits << 32 | month.bits << 16 | weekday.bits << 1 | u64::from(either);
         let (schedules, last) = (listed.into(), LastAnswer::default());

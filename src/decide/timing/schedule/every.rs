@@ -21,15 +21,17 @@ pub(super) struct Every {
 }
 
 impl Every {
-    /// Reads a duration such as `90s`, `1h30m`, `1.5h` or `2d`; `at` is where it begins.
-    pub(super) fn parse(text: &str, at: usize) -> Result<Every, ScheduleError> {
-        let nanos = parse_ns(text).map_err(|bad| explain(bad, at))?;
+    /// Reads a duration such as `90s`, `1h30m`, `1.5h` or `2d`.
+    pub(super) fn parse(text: &str, offset: usize) -> Result<Every, ScheduleError> {
+        let nanos = parse_ns(text).map_err(|bad| explain(bad, offset))?;
         let nanos = i128::try_from(nanos).unwrap_or(i128::MAX);
         match nanos {
             PERIOD_MIN..=PERIOD_MAX => Ok(Every { nanos }),
-            ..PERIOD_MIN => Err(ScheduleError::new(at, format!("`@every {text}` is too short"))
-                .hint("the shortest period is 1s")),
-            _ => Err(ScheduleError::new(at, format!("`@every {text}` is too long"))
+            ..PERIOD_MIN => {
+                Err(ScheduleError::new(offset, format!("`@every {text}` is too short"))
+                    .hint("the shortest period is 1s"))
+            }
+            _ => Err(ScheduleError::new(offset, format!("`@every {text}` is too long"))
                 .hint("the longest period is about 292 years")),
         }
     }
@@ -53,13 +55,13 @@ fn nanos_of(delta: TimeDelta) -> i128 {
     i128::from(delta.num_seconds()) * NANOS_PER_SECOND + i128::from(delta.subsec_nanos())
 }
 
-/// Words the error of a period whose text begins at `at`.
-fn explain(bad: BadDuration, at: usize) -> ScheduleError {
+/// Words the error of a period.
+fn explain(bad: BadDuration, offset: usize) -> ScheduleError {
     let message = match &bad.fault {
         DurationFault::Empty => "`@every` needs a duration".to_owned(),
         DurationFault::NotANumber(part) => format!("`{part}` is not a duration"),
         DurationFault::NoUnit(number) => format!("`{number}` has no unit"),
         DurationFault::UnknownUnit(unit) => format!("`{unit}` is not a unit of time"),
     };
-    ScheduleError::new(at + bad.offset, message).hint(bad.fault.hint())
+    ScheduleError::new(offset + bad.offset, message).hint(bad.fault.hint())
 }

@@ -63,12 +63,12 @@ pub(super) struct CronField {
 }
 
 impl CronField {
-    /// Reads one field; `at` is where it begins in the whole text.
-    pub(super) fn parse(unit: Unit, text: &str, at: usize) -> Result<CronField, ScheduleError> {
+    /// Reads one field. Offsets count from the start of the whole schedule.
+    pub(super) fn parse(unit: Unit, text: &str, offset: usize) -> Result<CronField, ScheduleError> {
         let mut bits = 0;
         let mut start = 0;
         for item in text.split(',') {
-            bits |= parse_item(unit, item, at + start)?;
+            bits |= parse_item(unit, item, offset + start)?;
             start += item.len() + 1;
         }
         if unit == Unit::DayOfWeek && bits & (1 << 7) != 0 {
@@ -84,25 +84,25 @@ impl CronField {
 }
 
 /// One entry of a list: `*`, a number or a range, with a step behind all but a single number.
-fn parse_item(unit: Unit, item: &str, at: usize) -> Result<u64, ScheduleError> {
+fn parse_item(unit: Unit, item: &str, offset: usize) -> Result<u64, ScheduleError> {
     if item.is_empty() {
-        return Err(fault(unit, at, "a list has an empty entry").hint("remove the extra comma"));
+        return Err(fault(unit, offset, "a list has an empty entry").hint("remove the extra comma"));
     }
     let (range, step) = match item.split_once('/') {
-        Some((range, step)) => (range, Some(parse_step(unit, step, at + range.len() + 1)?)),
+        Some((range, step)) => (range, Some(parse_step(unit, step, offset + range.len() + 1)?)),
         None => (item, None),
     };
     let (low, high) = match (range, range.split_once('-'), step) {
         ("*", _, _) => unit.limits(),
-        (_, Some((low, high)), _) => parse_range(unit, low, high, at, step)?,
+        (_, Some((low, high)), _) => parse_range(unit, low, high, offset, step)?,
         (_, None, None) => {
-            let value = parse_value(unit, range, at)?;
+            let value = parse_value(unit, range, offset)?;
             (value, value)
         }
         (_, None, Some(step)) => {
-            let value = parse_value(unit, range, at)?;
+            let value = parse_value(unit, range, offset)?;
             let end = unit.limits().1;
-            return Err(fault(unit, at, &format!("`{item}` has a step without a range"))
+            return Err(fault(unit, offset, &format!("`{item}` has a step without a range"))
                 .hint(format!("write `{value}-{end}/{step}`")));
         }
     };
@@ -117,11 +117,11 @@ fn parse_range(
     unit: Unit,
     low_text: &str,
     high_text: &str,
-    at: usize,
+    offset: usize,
     step: Option<u8>,
 ) -> Result<(u8, u8), ScheduleError> {
-    let low = parse_value(unit, low_text, at)?;
-    let high = parse_value(unit, high_text, at + low_text.len() + 1)?;
+    let low = parse_value(unit, low_text, offset)?;
+    let high = parse_value(unit, high_text, offset + low_text.len() + 1)?;
     // A week that ends on Sunday, written in words: `fri-sun` is 5-7.
     let sunday_last = unit == Unit::DayOfWeek && high_text.eq_ignore_ascii_case("sun") && low > 0;
     let high = if sunday_last { 7 } else { high };
@@ -129,7 +129,7 @@ fn parse_range(
         return Ok((low, high));
     }
     let (min, max) = unit.limits();
-    let error = fault(unit, at, &format!("the range `{low_text}-{high_text}` runs backwards"));
+    let error = fault(unit, offset, &format!("the range `{low_text}-{high_text}` runs backwards"));
     Err(match (step, high) {
         (Some(_), _) => error.hint("write it as two ranges"),
         (None, 0) if unit == Unit::DayOfWeek => error.hint(format!("write `{low}-7`")),
@@ -137,53 +137,53 @@ fn parse_range(
     })
 }
 
-fn parse_step(unit: Unit, text: &str, at: usize) -> Result<u8, ScheduleError> {
+fn parse_step(unit: Unit, text: &str, offset: usize) -> Result<u8, ScheduleError> {
     let max = unit.limits().1;
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(fault(unit, at, &format!("the step `{text}` is not a number")));
+        return Err(fault(unit, offset, &format!("the step `{text}` is not a number")));
     }
     match text.parse::<u64>() {
-        Ok(0) => Err(fault(unit, at, "a step of 0 goes nowhere").hint("steps begin at 1")),
+        Ok(0) => Err(fault(unit, offset, "a step of 0 goes nowhere").hint("steps begin at 1")),
         Ok(step) if step <= u64::from(max) => Ok(u8::try_from(step).unwrap_or(max)),
         Ok(_) | Err(_) => {
-            Err(fault(unit, at, &format!("the step {text} is larger than the field"))
+            Err(fault(unit, offset, &format!("the step {text} is larger than the field"))
                 .hint(format!("the largest step here is {max}")))
         }
     }
 }
 
-fn parse_value(unit: Unit, word: &str, at: usize) -> Result<u8, ScheduleError> {
+fn parse_value(unit: Unit, word: &str, offset: usize) -> Result<u8, ScheduleError> {
     let (min, max) = unit.limits();
     if word.is_empty() {
-        return Err(fault(unit, at, "a number is missing"));
+        return Err(fault(unit, offset, "a number is missing"));
     }
     if word.bytes().all(|byte| byte.is_ascii_digit()) {
         return match word.parse::<u8>() {
             Ok(value) if (min..=max).contains(&value) => Ok(value),
-            Ok(_) | Err(_) => Err(fault(unit, at, &format!("{word} is out of range"))
+            Ok(_) | Err(_) => Err(fault(unit, offset, &format!("{word} is out of range"))
                 .hint(format!("it goes from {min} to {max}"))),
         };
     }
     match unit.names().iter().zip(min..).find(|(name, _)| name.eq_ignore_ascii_case(word)) {
         Some((_, value)) => Ok(value),
-        None => Err(bad_word(unit, word, at)),
+        None => Err(bad_word(unit, word, offset)),
     }
 }
 
 /// The error for a word that is neither a number nor a name of this field.
-fn bad_word(unit: Unit, word: &str, at: usize) -> ScheduleError {
+fn bad_word(unit: Unit, word: &str, offset: usize) -> ScheduleError {
     let lower = word.to_ascii_lowercase();
     let bare = lower.trim_matches(|c: char| c.is_ascii_digit());
     if matches!(bare, "l" | "w" | "lw") || lower.contains(['#', '?', '~']) {
-        return fault(unit, at, &format!("`{word}` is an extension of other crons"))
+        return fault(unit, offset, &format!("`{word}` is an extension of other crons"))
             .hint("renew reads plain Vixie fields: `*`, numbers, names, `a-b`, lists and `/step`");
     }
     let begins = |name: &&&str| lower.starts_with(**name);
     if let Some(name) = unit.names().iter().find(begins) {
-        return fault(unit, at, &format!("`{word}` is not a name"))
+        return fault(unit, offset, &format!("`{word}` is not a name"))
             .hint(format!("names are their first three letters: `{name}`"));
     }
-    let error = fault(unit, at, &format!("`{word}` is not a number of this field"));
+    let error = fault(unit, offset, &format!("`{word}` is not a number of this field"));
     let elsewhere = [(Unit::Month, "fourth"), (Unit::DayOfWeek, "fifth")];
     match elsewhere.iter().find(|(other, _)| other.names().iter().any(|n| begins(&n))) {
         Some((other, place)) => error.hint(format!(
@@ -198,6 +198,6 @@ fn bad_word(unit: Unit, word: &str, at: usize) -> ScheduleError {
     }
 }
 
-fn fault(unit: Unit, at: usize, what: &str) -> ScheduleError {
-    ScheduleError::new(at, format!("{} field: {what}", unit.name()))
+fn fault(unit: Unit, offset: usize, what: &str) -> ScheduleError {
+    ScheduleError::new(offset, format!("{} field: {what}", unit.name()))
 }

@@ -30,9 +30,9 @@ pub(super) enum Pace {
 }
 
 impl Cron {
-    /// Reads five fields; `at` is where they begin in the whole text.
-    pub(super) fn parse(text: &str, at: usize) -> Result<Cron, ScheduleError> {
-        let words = split(text, at)?;
+    /// Reads five fields. Offsets count from the start of the whole schedule.
+    pub(super) fn parse(text: &str, offset: usize) -> Result<Cron, ScheduleError> {
+        let words = split(text, offset)?;
         let mut fields = [CronField { bits: 0, star: false }; 5];
         for ((unit, (start, word)), slot) in UNITS.iter().zip(&words).zip(&mut fields) {
             *slot = CronField::parse(*unit, word, *start)?;
@@ -98,14 +98,14 @@ fn clock(hour: u32, minute: u32) -> Option<NaiveTime> {
 }
 
 /// Splits the text into exactly five words, each with its offset.
-fn split(text: &str, at: usize) -> Result<[(usize, &str); 5], ScheduleError> {
+fn split(text: &str, offset: usize) -> Result<[(usize, &str); 5], ScheduleError> {
     let mut words = Vec::new();
     let mut rest = text;
     while !rest.trim_start().is_empty() {
         rest = rest.trim_start();
         let start = text.len() - rest.len();
         let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-        words.push((at + start, &rest[..end]));
+        words.push((offset + start, &rest[..end]));
         rest = &rest[end..];
     }
     let count = words.len();
@@ -114,16 +114,16 @@ fn split(text: &str, at: usize) -> Result<[(usize, &str); 5], ScheduleError> {
             .hint("all schedules follow the time zone of the host, or `TZ` of renew itself"));
     }
     <[(usize, &str); 5]>::try_from(words).map_err(|words| match count {
-        0 => ScheduleError::new(at, "the schedule is empty").hint("for example `*/3 * * * *`"),
+        0 => ScheduleError::new(offset, "the schedule is empty").hint("for example `*/3 * * * *`"),
         1..=4 => ScheduleError::new(
-            at + text.len(),
+            offset + text.len(),
             format!("a schedule has five fields, found {count}"),
         )
         .hint(
             "minute, hour, day of month, month, day of week, as in `*/3 * * * *`; or `@every 5m`",
         ),
         _ => ScheduleError::new(
-            words.get(5).map_or(at, |(start, _)| *start),
+            words.get(5).map_or(offset, |(start, _)| *start),
             format!("a schedule has five fields, no seconds and no year, found {count}"),
         )
         .hint("minute, hour, day of month, month, day of week"),

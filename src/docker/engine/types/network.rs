@@ -24,9 +24,9 @@ pub struct Network {
 }
 
 impl Network {
-    /// Returns true if `name` is the name or the id of this network.
-    pub fn is_called(&self, name: &str) -> bool {
-        self.name == name || self.id == name
+    /// Returns true if this network has that name or id.
+    pub fn is_called(&self, name_or_id: &str) -> bool {
+        self.name == name_or_id || self.id == name_or_id
     }
 }
 

@@ -122,7 +122,7 @@ fn a_token_server_elsewhere_is_trusted_by_the_operators_word_only() {
         )
         .unwrap();
         let credentials = client.credentials.find(at).unwrap();
-        assert!(!server.own);
+        assert!(!server.belongs_to_registry);
         assert_eq!(
             server.has_same_credentials(&*client.credentials, credentials.as_ref()),
             trusted,

@@ -17,7 +17,9 @@ use super::snapshot_need::outside_tie;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::decide::snapshots::Circle;
-use crate::decide::snapshots::writers::{Contact, Proof, Ran, Silences, Stays, Way, Writer};
+use crate::decide::snapshots::writers::{
+    Contact, Proof, Ran, Silences, Stays, WriteSource, Writer,
+};
 use crate::events;
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
@@ -140,8 +142,8 @@ pub fn late_reason(
             for neighbour in host.around(container)? {
                 let pair = (container.key(), neighbour.name);
                 if neighbour.contact != Contact::Never && silences.contains(&pair) {
-                    let way = Way::Neighbour(pair.1, neighbour.contact);
-                    return Ok(Some(Stays::Writer(Writer { key: pair.0, way })));
+                    let source = WriteSource::Neighbour(pair.1, neighbour.contact);
+                    return Ok(Some(Stays::Writer(Writer { key: pair.0, source })));
                 }
             }
             // All other callers, such as programs on the host, are the "outsider". For them, a
@@ -150,7 +152,10 @@ pub fn late_reason(
             let is_required =
                 |proof: &Proof| silences.contains(&(key.clone(), proof.name().to_owned()));
             if Proof::ALL.iter().any(|proof| is_required(proof) && !proof.rules_out(&outsider)) {
-                return Ok(Some(Stays::Writer(Writer { key, way: Way::Outsider(outsider) })));
+                return Ok(Some(Stays::Writer(Writer {
+                    key,
+                    source: WriteSource::Outsider(outsider),
+                })));
             }
         }
         Ok(None)

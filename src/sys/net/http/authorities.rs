@@ -41,11 +41,11 @@ pub(crate) fn authorities(roots: &Path) -> Option<Vec<u8>> {
     })
 }
 
-/// `SSL_CERT_FILE` replaces the bundles, and `SSL_CERT_DIR` the folders. `var` reads the environment.
-fn system_files(var: impl Fn(&str) -> Option<OsString>) -> Vec<PathBuf> {
+/// `SSL_CERT_FILE` replaces the bundles, and `SSL_CERT_DIR` the folders.
+fn system_files(env_var: impl Fn(&str) -> Option<OsString>) -> Vec<PathBuf> {
     let installed = || BUNDLES.iter().map(PathBuf::from).find(|path| path.is_file());
-    let bundle = var("SSL_CERT_FILE").map(PathBuf::from).or_else(installed);
-    let folders = var("SSL_CERT_DIR").unwrap_or_else(|| FOLDERS.into());
+    let bundle = env_var("SSL_CERT_FILE").map(PathBuf::from).or_else(installed);
+    let folders = env_var("SSL_CERT_DIR").unwrap_or_else(|| FOLDERS.into());
     let entries = std::env::split_paths(&folders).flat_map(fs::read_dir).flatten().flatten();
     // Most entries are links by hash to a file beside them, which is read anyway.
     let is_alias = |path: &Path| fs::read_link(path).is_ok_and(|to| to.iter().count() == 1);

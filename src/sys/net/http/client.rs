@@ -82,12 +82,12 @@ impl Client {
         Client::with_tls(trust, None, via)
     }
 
-    /// A direct client over TCP that shows a certificate `chain`. Chain and `key` are PEM.
+    /// A direct client over TCP that shows a certificate chain.
     ///
     /// # Errors
     /// [`HttpError::Tls`] if a certificate or the key cannot be read.
-    pub fn tcp_as(trust: &TlsTrust, chain: &[u8], key: &[u8]) -> Result<Client, HttpError> {
-        Client::with_tls(trust, Some([chain, key]), Via::Direct)
+    pub fn tcp_as(trust: &TlsTrust, chain_pem: &[u8], key_pem: &[u8]) -> Result<Client, HttpError> {
+        Client::with_tls(trust, Some([chain_pem, key_pem]), Via::Direct)
     }
 
     fn with_tls(trust: &TlsTrust, own: Option<[&[u8]; 2]>, via: Via) -> Result<Client, HttpError> {

@@ -9,8 +9,8 @@ use super::cidr::Cidr;
 use super::error::HttpError;
 use crate::text::url::UrlParts;
 
-/// The proxy for a request to `url`, or none. `var` reads the environment.
-pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Option<String> {
+/// The proxy for a request to `url`, or none.
+pub(super) fn proxy_for(url: &str, env_var: impl Fn(&str) -> Option<String>) -> Option<String> {
     let (scheme, host) = scheme_and_host(url)?;
     let names = match scheme {
         "https" => ["HTTPS_PROXY", "https_proxy"],
@@ -19,11 +19,11 @@ pub(super) fn proxy_for(url: &str, var: impl Fn(&str) -> Option<String>) -> Opti
     if is_this_host(host) {
         return None;
     }
-    let exempt = var("NO_PROXY").or_else(|| var("no_proxy")).unwrap_or_default();
+    let exempt = env_var("NO_PROXY").or_else(|| env_var("no_proxy")).unwrap_or_default();
     if exempt.split(',').any(|entry| covers(entry.trim(), host)) {
         return None;
     }
-    names.iter().find_map(|name| var(name))
+    names.iter().find_map(|name| env_var(name))
 }
 
 /// Reads the address of a proxy. It may hold a password, so no error repeats it.
