@@ -32,7 +32,7 @@ use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
 use crate::text::list::join_first;
 use excuses::Excuses;
-use watched::{Duty, Watched};
+use watched::{OwedBy, Watched};
 
 /// The time for which a container has run when it gets its first verdict.
 const FIRST_VERDICT: Duration = Duration::from_secs(1);
@@ -47,9 +47,9 @@ pub struct SiteCheck {
     /// The compose services of the change.
     changed: Keys,
     in_git: OthersInGit,
-    /// The monotonic time before which an answer may come from the configuration before a signal,
-    /// or by the route of the old labels: a new container often gets the address of the old one.
-    due: Duration,
+    /// Until this monotonic time an answer may come from the configuration before a signal, or by
+    /// the route of the old labels: a new container often gets the address of the old one.
+    not_before: Duration,
     /// The changed logins behind which a site has answered.
     working_logins: Keys,
     was_asked: bool,
@@ -72,7 +72,7 @@ impl SiteCheck {
         let before = record.pending.sites.clone().unwrap_or_default();
         let mut open = select(scope, plan, record, applied, &before, changed);
         let mut in_git = OthersInGit::default();
-        for watched in open.iter_mut().filter(|it| matches!(it.duty, Duty::Own(_))) {
+        for watched in open.iter_mut().filter(|it| matches!(it.owed_by, OwedBy::OwnStack(_))) {
             let arriving = logins::arriving(scope, plan, record, &mut in_git, &watched.named);
             watched.logins.extend(arriving);
         }
@@ -80,25 +80,32 @@ impl SiteCheck {
         let front = Keys::from_iter(open.iter().flat_map(Watched::front));
         let is_relabelled =
             front.intersection(changed).any(|key| has_new_labels(plan, record, key));
-        let due = if applied.tried.iter().any(|action| action.step == Step::Signal) {
+        let not_before = if applied.tried.iter().any(|action| action.step == Step::Signal) {
             now + RELOAD_TIME
         } else if is_relabelled {
             now + ROUTE_DELAY.saturating_sub(soak.max(FIRST_VERDICT))
         } else {
             now
         };
-        SiteCheck { open, before, changed: changed.clone(), in_git, due, ..SiteCheck::default() }
+        SiteCheck {
+            open,
+            before,
+            changed: changed.clone(),
+            in_git,
+            not_before,
+            ..SiteCheck::default()
+        }
     }
 
     /// Returns true if each open site has had its last chance by the monotonic time `deadline`. One
     /// with a rate limit gets that after its pause.
     pub fn is_overdue(&self, deadline: Duration) -> bool {
-        self.open.iter().all(|it| it.asked_at >= deadline && !it.reply.is_rate_limited())
+        self.open.iter().all(|it| it.asked_at >= deadline && !it.last_reply.is_rate_limited())
     }
 
     /// Returns true if it is too early to ask, at this monotonic time.
     pub fn is_early(&self, now: Duration) -> bool {
-        now < self.due && !self.is_done()
+        now < self.not_before && !self.is_done()
     }
 
     /// Returns true if an owed site has been asked, and has not answered.
@@ -109,7 +116,7 @@ impl SiteCheck {
     /// Names the sites that are still waited for, each with its last reply.
     pub fn describe(&self) -> String {
         let asked = self.open.iter().filter(|_| self.was_asked);
-        sites::listed(asked.map(|it| format!("{} ({})", it.named.site, it.reply)))
+        sites::listed(asked.map(|it| format!("{} ({})", it.named.site, it.last_reply)))
     }
 
     /// Returns true if no site is left to ask.
@@ -147,12 +154,12 @@ impl SiteCheck {
         let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
         // A request to a stack that has begun its own change could pass for a customer's, and keep
         // its snapshot from being restored.
-        open.retain(|it| match &it.duty {
+        open.retain(|it| match &it.owed_by {
             _ if proxies.is_at_rest(&it.named) => false,
-            Duty::Proxied(before) | Duty::Guarded(before, _) => {
+            OwedBy::Proxy(before) | OwedBy::Logins(before, _) => {
                 !excuses.is_changing(&before.service)
             }
-            Duty::Own(_) | Duty::Told { .. } => true,
+            OwedBy::OwnStack(_) | OwedBy::Nobody { .. } => true,
         });
         let (asked_at, now) = (scope.now(), clients.clock.monotonic());
         let due = Vec::from_iter(open.extract_if(.., |it| it.pace.is_due(now)));
@@ -161,25 +168,27 @@ impl SiteCheck {
             ask_by(ways, &it.named, it.precedent(), timeout)
         });
         for (watched, mut asked) in due.into_iter().zip(replies) {
-            let mut watched = Watched { reply: asked.reply, asked_at: now, ..watched };
+            let mut watched = Watched { last_reply: asked.reply, asked_at: now, ..watched };
             let is_unchecked = asked.mind(&mut watched.pace, now);
             let logins = watched.logins.clone();
             let result = SiteResult { reply: asked.entry(asked_at), hint: None, logins };
             let service = watched.before().map_or(scope.name(), |it| &it.service).to_owned();
             let of_service = applied.site_results.entry(service).or_default();
             of_service.insert(watched.named.site.to_string(), result);
-            match &watched.duty {
+            match &watched.owed_by {
                 _ if is_unchecked => {
                     applied.site_warnings.push(sites::unchecked(&watched.named.site))
                 }
-                duty if asked.status.is_some() => {
-                    if let Duty::Guarded(_, logins) = duty {
+                owed_by if asked.status.is_some() => {
+                    if let OwedBy::Logins(_, logins) = owed_by {
                         working_logins.extend(logins.iter().cloned());
                     }
                     applied.site_warnings.extend(watched.lost_https(asked.port()));
                     applied.site_news.extend(watched.news());
                 }
-                Duty::Told { until, .. } if now >= *until && !asked.reply.is_rate_limited() => {
+                OwedBy::Nobody { wait_until, .. }
+                    if now >= *wait_until && !asked.reply.is_rate_limited() =>
+                {
                     applied.site_warnings.extend(watched.warning());
                 }
                 _ if excuses.cover(&watched)? => {}
@@ -200,14 +209,14 @@ impl SiteCheck {
         owed.flat_map(|watched| suspects(plan, watched, &self.changed)).collect()
     }
 
-    /// Ends the wait after `patience`. Returns the compose services against which the silent sites
-    /// speak, each with the message.
+    /// Ends the wait after the `timeout`. Returns the compose services against which the silent
+    /// sites speak, each with the message.
     pub fn conclude(
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
         applied: &mut Applied,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Vec<(ServiceKey, String)>, Problem> {
         let proxies = Proxies::find(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
         let SiteCheck { open, before, changed, in_git, working_logins, .. } = self;
@@ -219,12 +228,14 @@ impl SiteCheck {
                 applied.site_warnings.extend(watched.warning());
                 continue;
             };
-            if let Some(hint) = excuses.outdated_address(&watched.named, before, watched.reply)? {
+            if let Some(hint) =
+                excuses.outdated_address(&watched.named, before, watched.last_reply)?
+            {
                 let of_service = applied.site_results.entry(before.service.clone()).or_default();
                 of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
                 continue;
             }
-            let message = watched.failure(before, scope.name(), patience);
+            let message = watched.failure(before, scope.name(), timeout);
             silent.push((suspects(plan, &watched, changed), message));
             open.push(watched);
         }
@@ -249,8 +260,8 @@ fn select(
 ) -> Vec<Watched> {
     let answered = |service: &str, named: &StackSite| {
         let site = named.site.to_string();
-        let mut held_to = before.answered.iter().filter(|it| !it.is_passed_on);
-        held_to.find(|it| it.service == service && it.site == site).cloned()
+        let mut owed = before.answered.iter().filter(|it| !it.is_passed_on);
+        owed.find(|it| it.service == service && it.site == site).cloned()
     };
     let all_logins = before.answered.iter().flat_map(|it| &it.logins).map(|it| it.key.clone());
     let changed_logins = logins::touched(plan, all_logins.collect(), changed);
@@ -258,13 +269,13 @@ fn select(
     let in_front = |before: AnsweredSite| {
         let logins = &before.logins.iter().map(|it| it.key.clone()).collect() & &changed_logins;
         match logins.is_empty() || changed_proxies.contains(&before.proxy) {
-            true => Duty::Proxied(before),
-            false => Duty::Guarded(before, logins),
+            true => OwedBy::Proxy(before),
+            false => OwedBy::Logins(before, logins),
         }
     };
     // Healing and a rollback bring nothing new, so they ask only what is owed.
     let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
-    let is_told = !scope.is_rollback()
+    let warns_of_silence = !scope.is_rollback()
         && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
     let target = sites::of_target(scope, plan, record);
     let kept = sites::kept(&target, record);
@@ -272,23 +283,24 @@ fn select(
     let now = scope.cx.clients.clock.monotonic();
     let (soak, mut selected) = (scope.service.verify.soak, Vec::new());
     for named in target {
-        let has = |keys: &Keys| keys.iter().any(|key| key.project == named.project);
-        let duty = match answered(scope.name(), &named) {
-            Some(before) if has(changed) => Duty::Own(before),
+        let is_in_stack_of = |keys: &Keys| keys.iter().any(|key| key.project == named.project);
+        let owed_by = match answered(scope.name(), &named) {
+            Some(before) if is_in_stack_of(changed) => OwedBy::OwnStack(before),
             Some(before) => in_front(before),
+            None if !warns_of_silence || !is_in_stack_of(&deployed) => continue,
             // A site with an older debt is asked at the end of the run.
-            None if !is_told || !has(&deployed) || known.debt_of(&named.site).is_some() => continue,
+            None if known.debt_of(&named.site).is_some() => continue,
             None if kept.iter().any(|old| old.site == named.site) => {
                 let entry = known.sites.get(&named.site.to_string()).filter(|it| it.was_silent());
-                let silence = entry.and_then(|it| it.last.clone()).map(|last| last.words);
-                Duty::Told { until: now, silence }
+                let earlier_silence = entry.and_then(|it| it.last.clone()).map(|last| last.words);
+                OwedBy::Nobody { wait_until: now, earlier_silence }
             }
             None => {
-                let until = now + (ROUTE_DELAY + FIRST_VERDICT).saturating_sub(soak);
-                Duty::Told { until, silence: None }
+                let wait_until = now + (ROUTE_DELAY + FIRST_VERDICT).saturating_sub(soak);
+                OwedBy::Nobody { wait_until, earlier_silence: None }
             }
         };
-        selected.push(Watched::new(named, duty));
+        selected.push(Watched::new(named, owed_by));
     }
     if before.answered.iter().any(|it| it.service != scope.name()) {
         for (service, named) in sites::of_others(scope) {

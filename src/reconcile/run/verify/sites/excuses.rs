@@ -12,7 +12,7 @@
 //! The last excuse is a proxy such as nginx, which looks the name of `web` up only when it starts.
 //! The new `web` may be good, and a rollback might only give it a third address.
 
-use super::watched::{Duty, Watched};
+use super::watched::{OwedBy, Watched};
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
@@ -45,8 +45,8 @@ impl Excuses<'_> {
     /// Returns true if the silence of a site is excused, however long it lasts.
     pub fn cover(&mut self, watched: &Watched) -> Result<bool, Problem> {
         let (named, Some(before)) = (&watched.named, watched.before()) else { return Ok(false) };
-        let is_app_disturbed = match watched.duty {
-            Duty::Own(_) => self.lacks_a_server(named, before),
+        let is_app_disturbed = match watched.owed_by {
+            OwedBy::OwnStack(_) => self.lacks_a_server(named, before),
             _ => self.is_disturbed(named, before)?,
         };
         if is_app_disturbed || self.is_proxy_disturbed(named, before)? {
@@ -60,7 +60,7 @@ impl Excuses<'_> {
         Ok(false)
     }
 
-    /// Returns true if a `login` is no part of this change, and has not stayed as it was.
+    /// Returns true if a login is no part of this change, and has not stayed as it was.
     fn is_login_disturbed(&mut self, login: &Login) -> Result<bool, Problem> {
         if self.changed.iter().any(|key| key.project == login.key.project) {
             return Ok(false);

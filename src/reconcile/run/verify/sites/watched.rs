@@ -11,44 +11,47 @@ use crate::state::record::sites::{AnsweredSite, Login};
 
 pub struct Watched {
     pub named: StackSite,
-    pub duty: Duty,
+    pub owed_by: OwedBy,
     /// Its logins before the change, and those that the change gives it.
     pub logins: Vec<Login>,
-    /// Its last reply.
-    pub reply: Reply,
-    /// The monotonic time of that.
+    pub last_reply: Reply,
+    /// This time is monotonic.
     pub asked_at: Duration,
     pub pace: Pace,
 }
 
-/// The reason for which a site is asked.
-pub enum Duty {
-    /// It is owed by a stack that has changed.
-    Own(AnsweredSite),
-    /// It is owed by the proxy, and its own stack has not changed.
-    Proxied(AnsweredSite),
-    /// It is owed by these logins, unless another site answers behind them.
-    Guarded(AnsweredSite, Keys),
-    /// It is owed by nobody, and is waited for `until` this monotonic time.
-    Told {
-        until: Duration,
+/// Who owes the answer of a site, and so is to blame for its silence.
+pub enum OwedBy {
+    /// The stack of the site has changed.
+    OwnStack(AnsweredSite),
+    /// The stack of the site has not changed.
+    Proxy(AnsweredSite),
+    /// These logins are not to blame if another site answers behind them.
+    Logins(AnsweredSite, Keys),
+    /// The site is asked only so that the notice can tell how it answers.
+    Nobody {
+        /// This time is monotonic.
+        wait_until: Duration,
         /// Its last reply before the change, if that is known to have been no answer.
-        silence: Option<String>,
+        earlier_silence: Option<String>,
     },
 }
 
 impl Watched {
-    pub fn new(named: StackSite, duty: Duty) -> Watched {
-        let (reply, asked_at, pace) = (Reply::NoProxy, Duration::ZERO, Pace::default());
-        let mut watched = Watched { named, duty, logins: Vec::new(), reply, asked_at, pace };
+    pub fn new(named: StackSite, owed_by: OwedBy) -> Watched {
+        let (last_reply, asked_at, pace) = (Reply::NoProxy, Duration::ZERO, Pace::default());
+        let mut watched =
+            Watched { named, owed_by, logins: Vec::new(), last_reply, asked_at, pace };
         watched.logins = watched.before().map(|it| it.logins.clone()).unwrap_or_default();
         watched
     }
 
     pub fn before(&self) -> Option<&AnsweredSite> {
-        match &self.duty {
-            Duty::Own(before) | Duty::Proxied(before) | Duty::Guarded(before, _) => Some(before),
-            Duty::Told { .. } => None,
+        match &self.owed_by {
+            OwedBy::OwnStack(before) | OwedBy::Proxy(before) | OwedBy::Logins(before, _) => {
+                Some(before)
+            }
+            OwedBy::Nobody { .. } => None,
         }
     }
 
@@ -65,14 +68,14 @@ impl Watched {
 
     /// Returns true if its silence cannot fail the change, since these logins let other sites answer.
     pub fn is_spared_by(&self, working_logins: &Keys) -> bool {
-        matches!(&self.duty, Duty::Guarded(_, logins) if logins.is_subset(working_logins))
+        matches!(&self.owed_by, OwedBy::Logins(_, logins) if logins.is_subset(working_logins))
     }
 
     /// The warning for a site that does not answer, and fails nothing. There is none if no request
     /// was made.
     pub fn warning(&self) -> Option<Problem> {
-        let message = format!("{} does not answer ({})", self.named.site, self.reply);
-        (self.reply != Reply::NoProxy).then(|| site_silent(message))
+        let message = format!("{} does not answer ({})", self.named.site, self.last_reply);
+        (self.last_reply != Reply::NoProxy).then(|| site_silent(message))
     }
 
     /// The warning for a site that answered by https before, and answers on this `port` now.
@@ -83,11 +86,11 @@ impl Watched {
 
     /// The remark on a site that answers, and did so with another class of status or not at all.
     pub fn news(&self) -> Option<Problem> {
-        let old = match (&self.duty, self.before().map(|it| Reply::stored(it.status))) {
-            (Duty::Told { silence, .. }, _) => silence.clone()?,
-            (_, old) => old.filter(|old| !old.has_class_of(self.reply))?.to_string(),
+        let old = match (&self.owed_by, self.before().map(|it| Reply::stored(it.status))) {
+            (OwedBy::Nobody { earlier_silence, .. }, _) => earlier_silence.clone()?,
+            (_, old) => old.filter(|old| !old.has_class_of(self.last_reply))?.to_string(),
         };
-        let (site, new) = (&self.named.site, self.reply);
+        let (site, new) = (&self.named.site, self.last_reply);
         let message = format!("the reply of {site} has changed (before: {old}; now: {new})");
         Some(Problem::setup(
             SITE_CHANGED.cause(),
@@ -96,11 +99,11 @@ impl Watched {
         ))
     }
 
-    /// Says that an owed site is still silent after `patience`. The change is of this `service`.
-    pub fn failure(&self, before: &AnsweredSite, service: &str, patience: Duration) -> String {
+    /// Says that an owed site is still silent after the `timeout`. The change is of this `service`.
+    pub fn failure(&self, before: &AnsweredSite, service: &str, timeout: Duration) -> String {
         // If the site is meant to go, its owner has to know where git still names it.
-        let aside = match (&self.duty, self.named.source) {
-            (Duty::Guarded(..), _) => ", which this login guards,".to_owned(),
+        let aside = match (&self.owed_by, self.named.source) {
+            (OwedBy::Logins(..), _) => ", which this login guards,".to_owned(),
             (_, Source::List) if before.service != service => {
                 format!(", which {} lists in its x-renew,", before.service)
             }
@@ -110,8 +113,8 @@ impl Watched {
             "{}{aside} answered before the change ({}), and still fails {} s after it ({})",
             before.site,
             Reply::stored(before.status),
-            patience.as_secs(),
-            self.reply
+            timeout.as_secs(),
+            self.last_reply
         )
     }
 }
