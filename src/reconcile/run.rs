@@ -86,9 +86,6 @@ type State = Option<Progress>;
 /// Carries out the present stage of a run, and sets the next one. The numbered steps are those of
 /// docs/reconcile.md. A step that has to wait leaves through `?` like an error; its stage stays,
 /// and the next call continues it.
-///
-/// `plan` has the actions to take, `applied` collects what became of them, and `report` is the
-/// output for the user. `predict_run` lets a step ask for a dry run of another service.
 fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State) -> Resumable<()> {
     let Some(Progress { stage, plan, applied, report }) = run else {
         // 1. Review probation
@@ -145,9 +142,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             // 11. Move the files
             // Update the working tree, and note the files that still differ.
             applied.unmoved = host_files::move_for(scope, plan, record, applied, report)?;
-            // `todo` has the actions that no check has blocked.
-            let todo = Todo::select(plan, applied, &mut report.notes);
-            Stage::apply_or_give_up(scope, plan, record, todo, applied)?
+            let unblocked = Todo::select(plan, applied, &mut report.notes);
+            Stage::apply_or_give_up(scope, plan, record, unblocked, applied)?
         }
         // 12. Apply
         Stage::Apply(phases) => {
@@ -297,9 +293,11 @@ impl Run {
         let (name, _secrets) = (service.name.as_str(), self.secrets.enter());
         let done = match (self.lock_and_advance(cx, service), cx.clients.round.needed()) {
             // To save work, runs share what one of them has read from git and the engine (a *poll*
-            // of their *round*). `needed` is set if that was not enough for this run, as when it
-            // tried to start git or compose. Its result is then void.
-            (Ok(_) | Err(Halt::Failed(_)), Some(needed)) => Err(Halt::Repeat(needed)),
+            // of their *round*). That may not be enough for this run, as when it has tried to start
+            // git or compose. Its result is then void.
+            (Ok(_) | Err(Halt::Failed(_)), Some(needed_freshness)) => {
+                Err(Halt::Repeat(needed_freshness))
+            }
             (done, _) => done,
         };
         cx.clients.round.end_engine_poll();

@@ -54,8 +54,8 @@ pub struct Applied {
     pub blocked: Blocked,
     /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     pub script_agreed: bool,
-    /// The containers that were stopped for the snapshot, in that order.
-    pub stopped: Vec<Container>,
+    /// These containers are listed in the order in which they were stopped.
+    pub stopped_for_snapshot: Vec<Container>,
     /// Who uses the data of a snapshot or a restore, and the containers that stopped for it. The
     /// containers have their old addresses, which are those that the proxies know.
     pub stopped_for_data: Option<(DataTies, Vec<Container>)>,
@@ -76,9 +76,9 @@ pub struct Applied {
     /// The state of the service right before the change.
     pub initial_state: InitialState,
     /// The addresses that the replaced containers had.
-    pub addresses: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
-    /// Dependents that were restarted because `health.local_url` or a site was silent.
-    pub restarted: BTreeSet<ServiceKey>,
+    pub old_addresses: BTreeMap<ServiceKey, BTreeSet<IpAddr>>,
+    /// These dependents were restarted because `health.local_url` or a site was silent.
+    pub restarted_dependents: BTreeSet<ServiceKey>,
     /// The warnings about sites that do not answer, and have failed nothing.
     pub site_warnings: Vec<Problem>,
     /// The remarks on sites that answer otherwise than before. They hold only if the change stays.
@@ -151,12 +151,12 @@ impl Applied {
         })
     }
 
-    /// Notes the IP addresses of the containers that `actions` are about to replace.
+    /// Notes the IP addresses of the containers that the actions are about to replace.
     pub fn remember_addresses(&mut self, observation: &Observation, actions: &[Action]) {
         for key in actions.iter().filter(|action| action.makes()).map(Action::key) {
             let addresses = observation.containers_of(&key).flat_map(Container::addresses);
             let addresses: BTreeSet<IpAddr> = addresses.collect();
-            self.addresses.extend((!addresses.is_empty()).then_some((key, addresses)));
+            self.old_addresses.extend((!addresses.is_empty()).then_some((key, addresses)));
         }
     }
 
@@ -180,8 +180,8 @@ impl Applied {
         })
     }
 
-    /// The compose services that have failed or stalled and so need a human, with their problems.
-    pub fn troubled(&self) -> BTreeMap<ServiceKey, Problem> {
+    /// The compose services that need a human, with their problems.
+    pub fn failed_or_stalled(&self) -> BTreeMap<ServiceKey, Problem> {
         self.failed().into_iter().chain(self.stalled.clone()).into_map()
     }
 

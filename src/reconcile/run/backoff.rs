@@ -103,16 +103,15 @@ fn may_wait(scope: RunScope<'_>) -> bool {
     Check::BackOff.applies_to(scope.kind) && !scope.cx.clients.urgency.skips_backoff()
 }
 
-/// Vetoes the compose services that are in back-off, so that their actions are not taken. `tried`
-/// are the actions that the run has taken already. Returns notes that say when those compose
-/// services, and the images in back-off, are tried again.
+/// Vetoes the compose services that are in back-off, so that their actions are not taken. Returns
+/// notes that say when those compose services, and the images in back-off, are tried again.
 pub fn veto(
     scope: RunScope<'_>,
     plan: &mut Plan,
     record: &Record,
-    tried: &[Action],
+    already_tried: &[Action],
 ) -> Vec<String> {
-    let remaining = plan.remaining(tried);
+    let remaining = plan.remaining(already_tried);
     let mut delayed = delayed_services(scope, plan, record, &remaining, &plan.vetoed(&remaining));
     // A preview has not pulled. The pull may bring another image, which is tried at once.
     for action in remaining.iter().filter(|action| action.pull && scope.is_preview()) {
@@ -199,7 +198,7 @@ fn awaited(clients: &Clients<'_>, image: &str, problem: &Problem) -> Option<Awai
     (!clients.registry_lists(image)).then_some(Awaited::Registry)
 }
 
-/// Returns true if the sign that `awaited` has chosen for a failed pull has appeared.
+/// Returns true if the sign that a failed pull waits for has appeared.
 fn has_come(clients: &Clients<'_>, image: &str, awaited: Awaited) -> bool {
     match awaited {
         Awaited::Registry => clients.registry_lists(image),
@@ -212,23 +211,23 @@ fn free_under_docker(clients: &Clients<'_>) -> Option<u64> {
     free_bytes(&clients.info()?.image_folder()).ok()
 }
 
-/// Removes from `before` the images whose recorded problem is out of date, and returns them with
+/// Removes from `recorded` the images whose recorded problem is out of date, and returns them with
 /// their new problem. That applies if the registry did not answer then (`Retry::OnAnswer`), and
-/// refuses the image for another cause now. `ask_registry` gives its present refusal.
+/// refuses the image for another cause now.
 fn overtaken(
-    before: &mut UnavailableImages,
-    ask_registry: impl Fn(&str) -> Option<Problem>,
+    recorded: &mut UnavailableImages,
+    present_refusal: impl Fn(&str) -> Option<Problem>,
 ) -> UnavailableImages {
     let mut changed = UnavailableImages::new();
-    for (image, old) in before.iter() {
+    for (image, old) in recorded.iter() {
         if old.cause.retry() == Retry::OnAnswer
-            && let Some(new) = ask_registry(image)
+            && let Some(new) = present_refusal(image)
             && new.cause != old.cause
         {
             changed.insert(image.clone(), new);
         }
     }
-    before.retain(|image, _| !changed.contains_key(image));
+    recorded.retain(|image, _| !changed.contains_key(image));
     changed
 }
 
@@ -255,8 +254,8 @@ fn counts_as_try(action: &Action, observation: &Observation) -> bool {
 }
 
 /// The version of an image to which its back-off applies: the key (a hash of the inputs) of its
-/// build, or else the digest that the registry has; empty if it is unknown. If the `cause` is a
-/// wrong platform, the `platform:` of its users counts too, so that correcting it ends the delay.
+/// build, or else the digest that the registry has; empty if it is unknown. If the cause is a wrong
+/// platform, the `platform:` of its users counts too, so that correcting it ends the delay.
 fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
     let digest = plan.observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
     let build = build_of(image, &plan.observation).map(|build| build.key.clone());

@@ -95,7 +95,7 @@ fn before_early_stop(
     record: &mut LockedRecord<'_>,
     applied: &mut Applied,
 ) -> Result<(), Problem> {
-    if applied.stopped.is_empty() {
+    if applied.stopped_for_snapshot.is_empty() {
         plan.gate(scope).listen_before()?;
         sites::ask_before(scope, plan, record, &actions)?;
         if !scope.is_rollback() {
@@ -106,7 +106,7 @@ fn before_early_stop(
         snapshot_need::restarts(&mut actions, stopping);
         applied.initial_state = plan.initial_state(scope, record, &actions)?;
     }
-    applied.stopped.extend_from_slice(stopping);
+    applied.stopped_for_snapshot.extend_from_slice(stopping);
     Ok(())
 }
 
@@ -126,7 +126,7 @@ pub fn prepare(
     // containers, that step has asked the URL beforehand.
     if has_restored || todo.actions.iter().any(|action| plan.undoes(action)) {
         plan.gate(scope).expect_answer();
-    } else if applied.stopped.is_empty()
+    } else if applied.stopped_for_snapshot.is_empty()
         && todo.actions.iter().any(|action| action.step != Step::Start || action.makes())
     {
         plan.gate(scope).listen_before()?;
@@ -206,7 +206,7 @@ impl Applying {
             report.notes.extend(old_images::notes(scope, plan, record, actions));
             // Note which containers are healthy, since the change is judged against that. If a
             // snapshot has stopped containers, that step has noted it before the stop.
-            if applied.stopped.is_empty()
+            if applied.stopped_for_snapshot.is_empty()
                 && (!actions.is_empty() || !observation.unproven.is_empty())
             {
                 applied.initial_state = plan.initial_state(scope, record, actions)?;
@@ -233,7 +233,7 @@ impl Applying {
                 return Err(Problem::interrupted().into());
             }
             // Save the logs of failed containers before they go, unless the snapshot step has.
-            if !scope.is_rollback() && applied.stopped.is_empty() {
+            if !scope.is_rollback() && applied.stopped_for_snapshot.is_empty() {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);

@@ -15,8 +15,8 @@ use crate::reconcile::record::goal;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::state::{Record, ServiceRecord};
 
-/// The target of a run (the state that git declares) beside the current release, which the
-/// `record`, the service's state file, describes.
+/// The target of a run (the state that git declares) beside the current release, which the record
+/// describes.
 pub struct Comparison<'a> {
     target: &'a Target,
     observation: &'a Observation,
@@ -68,12 +68,16 @@ impl<'a> Comparison<'a> {
     }
 
     /// The version that a compose service was to get, in the form of a record entry, with the image
-    /// that it got or would have got. `tried` is the action of this run on it, if any. Returns
-    /// `None` if git does not declare it, or if no run has tried to change it.
-    pub fn goal(&self, key: &ServiceKey, tried: Option<&Action>) -> Option<ServiceRecord> {
+    /// that it got or would have got. Returns `None` if git does not declare it, or if no run has
+    /// tried to change it.
+    pub fn goal(
+        &self,
+        key: &ServiceKey,
+        action_of_this_run: Option<&Action>,
+    ) -> Option<ServiceRecord> {
         let Target { stacks, desired, .. } = self.target;
         let declared = desired.service(key)?;
-        let planned = tried.and_then(|action| {
+        let planned = action_of_this_run.and_then(|action| {
             goal(stacks, desired, &self.observation.record, action, &Unmoved::default())
         });
         // Without an action of this run, use the *attempt*: the note that an earlier run has stored

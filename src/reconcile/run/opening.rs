@@ -48,7 +48,6 @@ pub struct Opening {
 }
 
 /// Brings the record up to date with what has happened since the last run, and plans from there.
-/// `predict_run` gives a dry run of another service.
 pub fn open(
     scope: RunScope<'_>,
     record: &mut Record,

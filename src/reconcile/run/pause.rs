@@ -52,12 +52,13 @@ pub fn paused(cx: &Context<'_>, service: &Service) -> Result<Option<ServiceRepor
 /// The pause that applies to a service, with the name under which it was made. A service whose
 /// folder was renamed obeys the pause of its old name, because it would replace those containers.
 fn pause_of(cx: &Context<'_>, service: &Service) -> Result<Option<(String, Pause)>, Problem> {
-    // `discovered` is set for a service that is named after its folder in git, and `moved` gives
-    // the earlier folder. The old name counts while its service is still being taken down.
-    let moved = service.discovered.iter().flat_map(|stack| &stack.moved);
-    let former = moved.map(|from| name_of(&from.folder));
-    let former = former.filter(|name| cx.config.service(name).is_some_and(Service::is_leaving));
-    for name in [service.name.to_string()].into_iter().chain(former) {
+    // A discovered service is named after its folder in git. The old name counts while its service
+    // is still being taken down.
+    let earlier_folders = service.discovered.iter().flat_map(|stack| &stack.moved);
+    let old_names = earlier_folders.map(|from| name_of(&from.folder));
+    let old_names =
+        old_names.filter(|name| cx.config.service(name).is_some_and(Service::is_leaving));
+    for name in [service.name.to_string()].into_iter().chain(old_names) {
         if let Some(pause) = pause::active(&cx.state, &name, cx.clients.clock.now())? {
             return Ok(Some((name, pause)));
         }

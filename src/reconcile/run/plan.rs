@@ -64,9 +64,9 @@ pub struct Plan {
     /// were getting git's version when the plan passed its checks.
     pub moving: Moving,
     /// Whether the compose files of a stack with a waiting change stay back or follow git.
-    pub stack_files: KeptFiles,
-    /// The image references that the run has tried to pull.
-    pub pulled: BTreeSet<String>,
+    pub kept_files: KeptFiles,
+    /// The image references, whether their pull has succeeded or not.
+    pub tried_pulls: BTreeSet<String>,
     /// What is known about the snapshot that the change may need.
     pub snapshot: SnapshotProspect,
 }
@@ -78,11 +78,11 @@ pub struct SnapshotProspect {
     pub is_wanted: bool,
     /// The compose services that need no new snapshot, because an earlier run took one of their
     /// data and then began a change that is still unfinished. A new copy might hold migrated data.
-    pub copied: Keys,
+    pub already_copied: Keys,
     /// True if the service has no release yet. Its start does not wait for a snapshot.
     pub is_first_start: bool,
     /// The compose services to which an earlier run has begun to give another image.
-    pub begun: BTreeSet<ServiceKey>,
+    pub begun_image_changes: BTreeSet<ServiceKey>,
     /// The data that the setting `snapshot` lists and who uses it, or the problem in finding that
     /// out.
     pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
@@ -103,7 +103,7 @@ impl SnapshotProspect {
             .filter(|key| is_open(key.clone()))
             .collect();
         // A snapshot of the current release stays in use if one of its writers is among those.
-        let mut copied = Keys::new();
+        let mut already_copied = Keys::new();
         for copy in
             record.data.copies.iter().filter(|it| it.is_snapshot() && it.release == record.release)
         {
@@ -114,7 +114,7 @@ impl SnapshotProspect {
                 users = record.services().map(|(key, _)| key).chain(open.clone()).collect();
             }
             if !users.is_disjoint(&open) {
-                copied.extend(users);
+                already_copied.extend(users);
             }
         }
         // An inner run (a rollback, or healing during a build) takes no snapshot.
@@ -124,17 +124,17 @@ impl SnapshotProspect {
         let is_wanted = scope.service.takes_snapshots() && !scope.is_inner() && !is_own;
         // Of the unverified compose services, keep those whose image differs from the release. The
         // observation's copy of the record shows what a killed run has created.
-        let mut begun = observation.unproven.clone();
-        begun.retain(|key| {
+        let mut begun_image_changes = observation.unproven.clone();
+        begun_image_changes.retain(|key| {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
             before.map(|it| &it.image_id) != now.map(|it| &it.image_id)
         });
         let (data, scans, stopping) = Default::default();
         SnapshotProspect {
             is_wanted,
-            copied,
+            already_copied,
             is_first_start: !record.is_release(),
-            begun,
+            begun_image_changes,
             data,
             scans,
             stopping,
@@ -164,8 +164,8 @@ impl Plan {
             turns,
             successors: Vec::new(),
             moving,
-            stack_files: KeptFiles::default(),
-            pulled: BTreeSet::new(),
+            kept_files: KeptFiles::default(),
+            tried_pulls: BTreeSet::new(),
             snapshot,
         }
     }
@@ -201,7 +201,7 @@ impl Plan {
         why: &Why,
     ) -> Result<Vec<Action>, Problem> {
         for waiter in waiters {
-            self.target.waiting.add(waiter, why.clone());
+            self.target.found_waits.add(waiter, why.clone());
         }
         self.observe_again(scope, record)?;
         let actions = replanned(&[], self.decide(scope)?, &self.vetoes.images(), tried);
@@ -209,11 +209,15 @@ impl Plan {
     }
 
     /// Decides for each compose service whether it is on git's version or on that of its release.
-    /// `remaining` are the actions that the run leaves undone. `outdated` are the compose services
-    /// of which git or a registry has another version than the release.
-    pub fn effective_versions(&self, remaining: &[Action], outdated: &Keys) -> Decision {
-        let waits = &self.target.in_effect;
-        decide(&Facts { waits, observed: &self.observation.observed, remaining, outdated })
+    /// One is outdated if git or a registry has another version of it than the release.
+    pub fn effective_versions(&self, left_undone: &[Action], outdated: &Keys) -> Decision {
+        let waits = &self.target.waits_in_effect;
+        decide(&Facts {
+            waits,
+            observed: &self.observation.observed,
+            remaining: left_undone,
+            outdated,
+        })
     }
 
     /// Plans from the start, because the record has changed. The answers of the gate and the

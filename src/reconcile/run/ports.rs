@@ -239,20 +239,18 @@ impl Ports<'_> {
 }
 
 /// Returns a note if a version has passed without showing all ports of the old one: either renew
-/// cannot see its ports, or it was allowed to give up one that the compose file still names. `now`
-/// are the ports that it has.
-fn unchecked(name: &str, owed: &OwedPorts, now: Option<&Listened>) -> Option<String> {
-    let Some(now) = now else {
+/// cannot see its ports, or it was allowed to give up one that the compose file still names.
+fn unchecked(name: &str, owed: &OwedPorts, listening: Option<&Listened>) -> Option<String> {
+    let Some(listening) = listening else {
         return Some(format!("verify.ports cannot see {name}, so its ports were not checked"));
     };
-    // The old ports that this version was not required to open.
-    let spared = match &owed.version {
+    let not_required = match &owed.version {
         Version::Same => return None,
         Version::Earlier(had) => &owed.before.as_ref()?.own - had,
         Version::New { retired } => retired.clone(),
     };
-    // The first of them that the compose file names, and on which nothing listens.
-    let (number, _) = *(&(&spared & &owed.routes.named) - &now.all()).first()?;
+    // The first of these old ports that the compose file names, and on which nothing listens.
+    let (number, _) = *(&(&not_required & &owed.routes.named) - &listening.all()).first()?;
     Some(format!(
         "this version of {name} has given up port {number}, which its compose file still names"
     ))

@@ -130,10 +130,10 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Option<Plan>), Pro
     // so it is not listed as an obstacle.
     report.obstacles = blocked.into_values().filter(|it| it.cause != Cause::NotReached).collect();
     report.error = plan.vetoes.error().cloned();
-    // `for_partner` is true if this dry run only predicts for another service, and no user sees its
-    // report. Otherwise, tell the previews of later services which containers would be replaced.
-    let for_partner = cx.previews_partner.get();
-    if !for_partner {
+    // No user sees the report of a dry run that only predicts for another service. Any other dry
+    // run tells the previews of later services which containers would be replaced.
+    let is_for_other_service = cx.previews_partner.get();
+    if !is_for_other_service {
         let replaced = plan.actions.iter().filter(|action| action.step == Step::Recreate);
         cx.add_replaced(replaced.flat_map(|action| plan.observation.ids_of(&action.key())));
     }
@@ -141,7 +141,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Option<Plan>), Pro
     add_notes(scope, &plan, &mut report);
     report.gate = plan.gate(scope).decision();
     report.actions.clone_from(&plan.actions);
-    if !for_partner {
+    if !is_for_other_service {
         // Point out the images that a person has to build, and the updates that are skipped.
         summary::mark_unbuilt(&plan, &mut report);
         skipped_updates::mark(scope, &plan, &mut report);

@@ -123,8 +123,8 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         // Containers that were stopped for a snapshot or a restore must not stay down.
-        let has_stopped =
-            self.applied.stopped_for_data.is_some() || !self.applied.stopped.is_empty();
+        let has_stopped = self.applied.stopped_for_data.is_some()
+            || !self.applied.stopped_for_snapshot.is_empty();
         if has_stopped || !record.data.held.is_empty() {
             restarts::after_error(scope, &self.plan, record);
         }
@@ -272,16 +272,16 @@ impl Stage {
             return Ok(Stage::RollBack(Reversal::Again, Box::default()));
         }
         // If an old version fails after an automatic rollback, the new one may be the better choice
-        // after all. `returning` lists the compose services that go forward to it again.
-        let returning = forward::find(scope, plan, record, applied)?;
-        if returning.is_empty() {
+        // after all.
+        let going_forward = forward::find(scope, plan, record, applied)?;
+        if going_forward.is_empty() {
             // The usual case: no inner run is needed, and the result is recorded.
             applied.postpone_unreached();
             return Ok(Stage::Record(restarts::owed(scope, plan, record, applied)?));
         }
         // Lift their quarantine, so that the inner run deploys the new versions.
-        forward::release(scope, record, &returning);
-        Ok(Stage::RollBack(Reversal::Forward(returning), Box::default()))
+        forward::release(scope, record, &going_forward);
+        Ok(Stage::RollBack(Reversal::Forward(going_forward), Box::default()))
     }
 
     /// Ends a run whose wait for the sites is overtaken. Its change stays open, and has no result.

@@ -45,7 +45,7 @@ use crate::reconcile::run::targets::waits::way_to_mend;
 use crate::reconcile::verify::Verdict;
 use crate::secrets::hide;
 use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
-use forward::Returning;
+use forward::GoingForward;
 
 /// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
 /// The limit is for obstacles that appear only once the old container is gone.
@@ -83,10 +83,11 @@ pub fn quarantine(
             _ => applied.verified.contains(key),
         };
         let message = hide(&problem.message);
-        // `absent` says that the change was a removal, and `with` names the culprit of a companion.
+        let was_removal = plan.target.desired.service(key).is_none();
+        let is_companion = culprit != key;
         let mut entry = Quarantine {
-            absent: plan.target.desired.service(key).is_none(),
-            with: (culprit != key).then(|| culprit.clone()),
+            absent: was_removal,
+            with: is_companion.then(|| culprit.clone()),
             forward: may_work.then_some(Forward::Possible),
             ..Quarantine::new(target, &scope.cx.target.id, now, &problem.cause, &message)
         };
@@ -94,7 +95,7 @@ pub fn quarantine(
         // full disk, or the change of an earlier run was judged right after a restart of the
         // engine. Such a version is tried again after a back-off. If the preflight check can see
         // the obstacle, that check replaces the back-off for the first few tries.
-        let is_transient = culprit == key
+        let is_transient = !is_companion
             && (!problem.cause.speaks_against_target()
                 || tried.is_none() && engine_restarted(scope));
         // Count the tries, from which the back-off grows. `CannotStart` gets a back-off later, if
@@ -180,26 +181,25 @@ fn drop_stale_companions(plan: &Plan, applied: &Applied, failure: &Failure, reco
 /// present data. That needs an explicit `on_failure: "rollback"` for every culprit, and that all
 /// changed users of the data go back or are completed one-shots.
 fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record) {
-    let Failure { culprits, companions, with_data, data } = failure;
+    let Failure { culprits, companions, back_with_data, data_rollback } = failure;
     let goes_back = |key: &ServiceKey| culprits.contains_key(key) || companions.contains(key);
     // The change is over, so its snapshots are no longer restored unless that is noted below.
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
     // If data has been moved since, point the mounts of the old versions to its new place.
     moves::follow(record, goes_back);
     let is_done = |key: &ServiceKey| record.service(key).is_some_and(|past| past.completed);
-    // `with_data` are the compose services that go back with their data, and `data` describes their
-    // snapshots. `silences` lists the containers that must not have talked to each other by the
-    // time of the restore, or it would discard their writes.
-    if !with_data.is_empty() {
-        record.data.due.clone_from(&data.copies);
-        record.data.silences.clone_from(&data.silences);
-    } else if matches!(data.stays, None | Some(Stays::Writer(_)))
+    // The containers in `silences` must not have talked to each other by the time of the restore,
+    // or it would discard their writes.
+    if !back_with_data.is_empty() {
+        record.data.due.clone_from(&data_rollback.copies);
+        record.data.silences.clone_from(&data_rollback.silences);
+    } else if matches!(data_rollback.why_data_stays, None | Some(Stays::Writer(_)))
         && culprits.keys().all(|key| demands_rollback(scope, key))
-        && data.users.iter().all(|key| goes_back(key) || is_done(key))
+        && data_rollback.users.iter().all(|key| goes_back(key) || is_done(key))
     {
-        // `stays` gives the reason against an automatic restore. Here there is none, or only that
-        // somebody may have written to the data.
-        record.data.last_resort.clone_from(&data.copies);
+        // There is no reason against an automatic restore, or only that somebody may have written
+        // to the data.
+        record.data.last_resort.clone_from(&data_rollback.copies);
     }
 }
 
@@ -208,7 +208,7 @@ pub enum Reversal {
     /// A change has failed.
     Back(Box<Failure>),
     /// The old versions of these compose services have failed in a rollback.
-    Forward(Returning),
+    Forward(GoingForward),
     /// An old version has failed. Either its data is restored after all, as a last resort, or the
     /// `renew rollback` that has brought it back is undone.
     Again,
@@ -236,8 +236,10 @@ impl Reversal {
                 }
                 conclude(failure, inner, record, report)
             }
-            Reversal::Forward(returning) => forward::conclude(returning, inner, applied, report),
-            Reversal::Again => forward::conclude(&Returning::new(), inner, applied, report),
+            Reversal::Forward(going_forward) => {
+                forward::conclude(going_forward, inner, applied, report)
+            }
+            Reversal::Again => forward::conclude(&GoingForward::new(), inner, applied, report),
         }
     }
 }

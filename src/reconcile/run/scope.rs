@@ -137,16 +137,14 @@ impl<'a> RunScope<'a> {
     }
 
     /// Queues another run for the other services that are affected by an image tag or a file that
-    /// this run has moved. `is_concerned` tells that from their records (their state files). Only
-    /// services that have had their run in this pass need another. It lets them warn that a `docker
-    /// compose up` by hand would now start another version.
-    pub fn rerun_services(self, is_concerned: impl Fn(&Record) -> bool) {
+    /// this run has moved. Only services that have had their run in this pass need another. It lets
+    /// them warn that a `docker compose up` by hand would now start another version.
+    pub fn rerun_services(self, is_affected: impl Fn(&Record) -> bool) {
         let Context { config, queue, state, .. } = self.cx;
-        // `here` lists the services that run on this host.
         for other in config.here().map(|other| other.name.as_str()) {
             if other != self.name()
                 && queue.has_run(other)
-                && state.record(other).is_ok_and(|record| is_concerned(&record))
+                && state.record(other).is_ok_and(|record| is_affected(&record))
             {
                 queue.run_again(self.name(), other);
             }

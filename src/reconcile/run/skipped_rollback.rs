@@ -14,19 +14,18 @@ use crate::state::Record;
 /// The compose services that are not rolled back, each with the reason.
 pub type SkippedRollbacks = BTreeMap<ServiceKey, String>;
 
-/// The reason why a compose service may not be rolled back, if there is one. `record` is the
-/// service's state file, which describes the old release. `one_shot` is a job, such as a migration,
-/// that has completed in the same change, if any.
+/// The reason why a compose service may not be rolled back, if there is one. One reason is a job,
+/// such as a migration, that has completed in the same change.
 pub fn hindrance(
     scope: RunScope<'_>,
     record: &Record,
     key: &ServiceKey,
-    one_shot: Option<&ServiceKey>,
+    completed_job: Option<&ServiceKey>,
 ) -> Option<String> {
     let on_failure = scope.service.for_compose_service(&key.service).on_failure;
     // A failed renew goes back even after a job, since nothing else would deploy its fix.
-    let one_shot = one_shot.filter(|_| own::key().as_ref() != Some(key));
-    Some(match (record.service(key), on_failure, one_shot) {
+    let completed_job = completed_job.filter(|_| own::key().as_ref() != Some(key));
+    Some(match (record.service(key), on_failure, completed_job) {
         // This is the very first deployment. If only this compose service is new, its rollback is
         // its removal.
         (None, ..) if !record.is_release() => "there is no earlier release".to_owned(),
@@ -37,7 +36,7 @@ pub fn hindrance(
         }
         // The old release might not read what the job has migrated. So the new version stays,
         // unless `on_failure` is set.
-        (_, None, Some(ran)) => after_migration(ran),
+        (_, None, Some(job)) => after_migration(job),
         (_, Some(OnFailure::Rollback | OnFailure::Auto) | None, _) => return None,
     })
 }

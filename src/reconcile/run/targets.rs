@@ -87,17 +87,16 @@ pub struct Target {
     pub desired: Desired,
     /// The stacks with the release in place of each waiting compose service; `None` if none waits.
     pub fallback: Option<Fallback>,
-    /// The waits that this run has found. A new entry takes effect with the next
-    /// [`Target::observe`].
-    pub waiting: WaitList,
-    /// `waiting` as of the latest observation, plus the waits that follow from the record.
-    pub in_effect: WaitList,
-    /// The effective version of each compose service (git's or the release's), given `in_effect`.
+    /// A wait that this run adds here takes effect with the next [`Target::observe`].
+    pub found_waits: WaitList,
+    /// `found_waits` as of the latest observation, plus the waits that follow from the record.
+    pub waits_in_effect: WaitList,
+    /// The effective version of each compose service (git's or the release's), given those waits.
     pub decision: Decision,
     /// For each compose service with a failure on record, its release and how far its rollback has
     /// come. This is found once, at the first observation: a rollback that ends during a run must
     /// not begin the next try in the same run.
-    released: Option<BTreeMap<ServiceKey, Released>>,
+    releases_after_failure: Option<BTreeMap<ServiceKey, Released>>,
     /// What the run has found out so far about changes that need approval.
     pub question: approval::Question,
     /// The references of the mounted images that a dry run would pull.
@@ -176,10 +175,10 @@ impl Target {
             stacks,
             desired: Desired::default(),
             fallback: None,
-            waiting: WaitList::default(),
-            in_effect: WaitList::default(),
+            found_waits: WaitList::default(),
+            waits_in_effect: WaitList::default(),
             decision: Decision::default(),
-            released: None,
+            releases_after_failure: None,
             question: approval::Question::default(),
             network_facts: networks::NetworkFacts::default(),
             lacking_files: LackingFiles::default(),
@@ -188,16 +187,16 @@ impl Target {
         };
         // First come the waits of the whole service, which `read_desired` passes to the planner.
         if let Some(part) = target.stacks.unusable() {
-            target.waiting.add(Waiter::All, Why::Unusable(part));
+            target.found_waits.add(Waiter::All, Why::Unusable(part));
         } else if scope.is_beside_build() {
-            target.waiting.add(Waiter::All, Why::Build);
+            target.found_waits.add(Waiter::All, Why::Build);
         } else if record.order_stage() == Some(&OrderStage::Open) {
             // A `renew rollback` has been ordered, and has not begun yet.
-            target.waiting.add(Waiter::All, Why::Rollback);
+            target.found_waits.add(Waiter::All, Why::Rollback);
         }
         target.check_window(scope, record)?;
         // A newer commit is still being downloaded, so this one is out of date.
-        if cx.clients.awaits_download.get() && target.waiting.of_all().is_none() {
+        if cx.clients.awaits_download.get() && target.found_waits.of_all().is_none() {
             target.wait_as_a_whole(scope, record, &Why::Download);
         }
         target.read_desired(scope);
@@ -212,7 +211,13 @@ impl Target {
         }
         // Another version of compose may print an unchanged definition differently.
         respell(cx.clients, record, &target.stacks, &target.desired)?;
-        shared_files::review(scope, &target.stacks, &target.desired, record, &mut target.waiting)?;
+        shared_files::review(
+            scope,
+            &target.stacks,
+            &target.desired,
+            record,
+            &mut target.found_waits,
+        )?;
         encrypted_files::enter(scope, &target.stacks, record, &mut target.desired);
         target.choose_fallback(scope, record, None)?;
         Ok(target)
@@ -230,45 +235,53 @@ impl Target {
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
         // A wait of the whole service was added after the fallback was chosen.
-        if self.waiting.of_all().is_some() && self.waits().all.is_none() {
+        if self.found_waits.of_all().is_some() && self.waits().all.is_none() {
             self.read_anew(scope, record)?;
         }
         for _ in 0..OBSERVATIONS_MAX {
             let fallback = self.fallback.as_ref().map(|fallback| &fallback.desired);
-            let mut seen = observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
-            let images = &seen.observed.images;
+            let mut observation =
+                observe(cx, service, &self.stacks, &self.desired, fallback, record)?;
+            let images = &observation.observed.images;
             // The id of a mounted image is part of a definition, so a new id means a new target.
             if mounted_images::enter(scope, &mut self.stacks, record, images, &self.to_be_pulled)? {
                 self.read_anew(scope, record)?;
                 continue;
             }
-            unpulled::keep_images(scope, &self.desired, unpulled, &mut seen)?;
+            unpulled::keep_images(scope, &self.desired, unpulled, &mut observation)?;
             if scope.is_rollback() {
                 // A compose service that the failed change has removed (`absent`) comes back
                 // whatever the setting `heal` says, because it counts as a `begun` change.
                 let is_removed =
                     |key: &&ServiceKey| record.last_quarantine(key).is_some_and(|it| it.absent);
-                seen.observed.begun.extend(self.decision.going_back().filter(is_removed).cloned());
+                observation
+                    .observed
+                    .begun
+                    .extend(self.decision.going_back().filter(is_removed).cloned());
             }
-            self.learn_of_orphans(scope, &seen);
-            self.add_observed_waits(scope, record, &mut seen)?;
-            if self.choose_fallback(scope, record, Some(&seen))? {
+            self.learn_of_orphans(scope, &observation);
+            self.add_observed_waits(scope, record, &mut observation)?;
+            if self.choose_fallback(scope, record, Some(&observation))? {
                 continue;
             }
-            let keys = reloading::ruled_out(scope, &self.git_wins, &self.desired, &seen)?;
+            let keys = reloading::ruled_out(scope, &self.git_wins, &self.desired, &observation)?;
             reloading::recreate(&mut self.desired, &keys);
             self.fallback.iter_mut().for_each(|it| reloading::recreate(&mut it.desired, &keys));
-            self.question.enter(&self.decision, &mut seen.record);
-            self.network_facts =
-                networks::NetworkFacts::find(cx.clients, &self.stacks, &self.desired, &seen)?;
+            self.question.enter(&self.decision, &mut observation.record);
+            self.network_facts = networks::NetworkFacts::find(
+                cx.clients,
+                &self.stacks,
+                &self.desired,
+                &observation,
+            )?;
             self.lacking_files =
-                LackingFiles::find(scope.top(), &self.stacks, &self.desired, &seen);
+                LackingFiles::find(scope.top(), &self.stacks, &self.desired, &observation);
             // Outgoing containers are old ones that run beside their successors. If they still
             // serve, a rollback can go back to them.
-            let old = seen.outgoing.iter().map(|container| container.key());
-            seen.observed.never_stopped =
-                old.filter(|key| self.restores(key) && seen.is_still_served(key)).collect();
-            return Ok(seen);
+            let old = observation.outgoing.iter().map(|container| container.key());
+            observation.observed.never_stopped =
+                old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
+            return Ok(observation);
         }
         let message = "its containers or images are different at every look";
         Err(Problem::engine(Cause::NotReached, message, "the next run looks again"))
@@ -297,7 +310,7 @@ impl Target {
     /// Lets all changes wait if no update window is open, as may be the case after a long pull. A
     /// window that has opened meanwhile is left to the next run, because nothing was pulled for it.
     pub fn check_window(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
-        if self.waiting.of_all().is_some() || scope.is_in_window {
+        if self.found_waits.of_all().is_some() || scope.is_in_window {
             return Ok(());
         }
         let (changes, problem) =
@@ -317,10 +330,10 @@ impl Target {
         for stack in self.stacks.list.iter().filter(|_| window::is_renamed(scope.service, record)) {
             for (name, _) in stack.model().services() {
                 let key = ServiceKey::new(stack.project(), name);
-                self.waiting.add(Waiter::ComposeService(key), why.clone());
+                self.found_waits.add(Waiter::ComposeService(key), why.clone());
             }
         }
-        self.waiting.add(Waiter::All, why.clone());
+        self.found_waits.add(Waiter::All, why.clone());
     }
 
     /// Exempts the compose services with an `unfinished` change from a wait of the whole service,
@@ -328,7 +341,7 @@ impl Target {
     /// keep `web` on its old version once its `pre_start` hook has begun to migrate data.
     fn exempt_unfinished(&mut self, scope: RunScope<'_>, record: &Record) -> Result<(), Problem> {
         // Nothing is exempt if the target is unreadable, or the run only heals during a build.
-        let why = match self.waiting.of_all() {
+        let why = match self.found_waits.of_all() {
             None | Some(Why::Unusable(_)) => return Ok(()),
             Some(Why::Build) if !scope.is_rollback() => return Ok(()),
             Some(why) => why.clone(),
@@ -337,11 +350,11 @@ impl Target {
         if finishing.is_empty() {
             return Ok(());
         }
-        self.waiting.remove(&Waiter::All, &why);
+        self.found_waits.remove(&Waiter::All, &why);
         let recorded = record.services().map(|(key, _)| key);
         let declared = self.desired.services().map(|(key, _)| key);
         for key in recorded.chain(declared).filter(|key| !finishing.contains(key)) {
-            self.waiting.add(Waiter::ComposeService(key), why.clone());
+            self.found_waits.add(Waiter::ComposeService(key), why.clone());
         }
         self.read_desired(scope);
         Ok(())
@@ -355,7 +368,8 @@ impl Target {
 
     /// Reduces `stacks` (git's or the fallback's) to the planner's input.
     fn desired_of(&self, scope: RunScope<'_>, stacks: &Stacks) -> Desired {
-        let mut desired = read_desired(stacks, scope.service, scope.top(), &self.waiting.changes());
+        let mut desired =
+            read_desired(stacks, scope.service, scope.top(), &self.found_waits.changes());
         desired.directories = Arc::clone(&self.directories);
         desired
     }
@@ -375,30 +389,35 @@ impl Target {
         &mut self,
         scope: RunScope<'_>,
         record: &Record,
-        seen: Option<&Observation>,
+        observation: Option<&Observation>,
     ) -> Result<bool, Problem> {
-        let observed = seen.map(|seen| &seen.observed);
-        self.in_effect = self.all_waits(scope, record, seen);
+        let observed = observation.map(|observation| &observation.observed);
+        self.waits_in_effect = self.all_waits(scope, record, observation);
         self.decision =
-            Decision::before_plan(&self.in_effect, observed.unwrap_or(&Observed::default()));
+            Decision::before_plan(&self.waits_in_effect, observed.unwrap_or(&Observed::default()));
         let waits = self.decision.for_planner();
         if waits.is_empty() {
             self.fallback = None;
             return Ok(false);
         }
-        // `pinned` has the release's image for each waiting compose service whose tag has moved.
-        let mut pinned = self.fallback.as_ref().map(|old| old.pinned.clone()).unwrap_or_default();
+        // A waiting compose service whose tag has moved is pinned to the image of its release.
+        let mut pinned_images =
+            self.fallback.as_ref().map(|old| old.pinned_images.clone()).unwrap_or_default();
         let images = observed.map(|observed| &observed.images);
-        fallback::pin_images(scope.cx.clients, record, &waits, images, &mut pinned)?;
-        if self.fallback.as_ref().is_some_and(|old| old.waits == waits && old.pinned == pinned) {
+        fallback::pin_images(scope.cx.clients, record, &waits, images, &mut pinned_images)?;
+        if self
+            .fallback
+            .as_ref()
+            .is_some_and(|old| old.waits == waits && old.pinned_images == pinned_images)
+        {
             return Ok(false);
         }
-        let stacks = self.stacks.with_recorded(record, &waits, &pinned);
+        let stacks = self.stacks.with_recorded(record, &waits, &pinned_images);
         // The recorded definitions may have old secrets, which output must hide too.
         stacks.keep_secret(scope.top(), scope.top());
         let desired = self.desired_of(scope, &stacks);
         self.fallback =
-            Some(Fallback { stacks, desired, waits, pinned }.with_recorded_images(record));
+            Some(Fallback { stacks, desired, waits, pinned_images }.with_recorded_images(record));
         Ok(true)
     }
 
@@ -440,7 +459,7 @@ impl Target {
 
     /// The files of the working tree that may be updated to the target commit.
     pub fn moving(&self) -> Moving {
-        policy::moving(&self.desired, self.waits()).except(self.waiting.files())
+        policy::moving(&self.desired, self.waits()).except(self.found_waits.files())
     }
 
     /// Finds the files of the stacks that are not yet as the target commit has them.

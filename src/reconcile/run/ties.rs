@@ -83,7 +83,7 @@ pub fn describe(
         for other in versions.iter().filter(|other| other.key != one.key) {
             let containers = other.containers.iter().copied();
             for (edge, holds) in [
-                (Edge::Names, addresses(&one.new, &other.key, &other.new, containers)),
+                (Edge::Names, names_as_host(&one.new, &other.key, &other.new, containers)),
                 (Edge::Shares, one.shares_with(other)),
                 (Edge::Bound, one.is_bound_to(other)),
             ] {
@@ -134,18 +134,19 @@ pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &Servic
     };
     key != other
         && (depends && key.project == other.project
-            || addresses(own, other, theirs, observation.containers_of(other)))
+            || names_as_host(own, other, theirs, observation.containers_of(other)))
 }
 
 /// Returns true if the definition of `version` uses another compose service as a host, as in
-/// `DB_HOST=db`. `key`, `other` and `containers` describe that other one, and supply its names.
-fn addresses<'c>(
+/// `DB_HOST=db`.
+fn names_as_host<'c>(
     version: &ServiceRecord,
-    key: &ServiceKey,
+    other_key: &ServiceKey,
     other: &'c ServiceRecord,
-    containers: impl Iterator<Item = &'c Container>,
+    other_containers: impl Iterator<Item = &'c Container>,
 ) -> bool {
-    let hosts = HostNames::declared(&key.service, [&other.definition["service"]], containers);
+    let hosts =
+        HostNames::declared(&other_key.service, [&other.definition["service"]], other_containers);
     hosts.are_in_definition(&version.definition["service"])
 }
 
@@ -184,8 +185,8 @@ pub fn may_use_a_database(
         || databases(scope, definition, &needed, others).ok().is_none_or(|all| !all.is_empty())
 }
 
-/// Selects the containers among `others` that hold data, and that a compose service uses: they are
-/// `needed` by it, or its `definition` names them as a host.
+/// Selects the containers among `others` that hold data, and that a compose service uses: it needs
+/// them, or its definition names them as a host.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
@@ -308,7 +309,7 @@ impl Versions<'_> {
     }
 
     /// Returns true if the new version of this compose service has begun to write data that the new
-    /// version of `other` has let go of. Neither can go back alone, or that data would have two
+    /// version of the other has let go of. Neither can go back alone, or that data would have two
     /// writers, or none.
     fn took_data_from(&self, other: &Versions<'_>) -> bool {
         // The places that `version` writes to, and `without` does not.

@@ -18,8 +18,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::declared;
 
-/// Collects all obstacles to a plan. `unmoved` are the paths of the working tree that are not yet
-/// as the commit being deployed has them.
+/// Collects all obstacles to a plan.
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
     let (Plan { vetoes, target, .. }, record) = (plan, &plan.observation.record);
     let (desired, depends_on) = (target.effective(), target.stacks.depends_on());

@@ -69,7 +69,6 @@ fn paths(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
     // The step that moves the files reports a failure of git.
     let (worktree, unmoved) = (&scope.cx.worktree, plan.target.unmoved(scope).unwrap_or_default());
     let mut paths = worktree.denied(scope.name(), &unmoved);
-    // `conflicts` lists the written files about which a person is asked.
     let (written, in_conflict) = (
         worktree.diff().written_files(scope.name()),
         written_files::conflicts(scope, &plan.target),

@@ -99,7 +99,7 @@ fn plan_healing(
         return Ok(());
     }
     for key in blocked {
-        plan.target.waiting.remove(&Waiter::ComposeService(key), &Why::Down);
+        plan.target.found_waits.remove(&Waiter::ComposeService(key), &Why::Down);
     }
     plan.observe_again(scope, record)
 }

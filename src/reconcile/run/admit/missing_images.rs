@@ -33,7 +33,7 @@ pub fn hold_tied(
     }
     // A compose service on the wait list is planned from its deployed version, and not from git.
     for (waiter, why) in tied {
-        plan.target.waiting.add(waiter, why);
+        plan.target.found_waits.add(waiter, why);
     }
     plan.observe_again(scope, record)?;
     plan.revise(scope, tried)

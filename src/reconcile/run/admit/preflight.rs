@@ -69,11 +69,11 @@ pub fn veto_refused(
         going_ahead.extend_from_slice(tried);
         going_ahead.retain(|action| plan.target.follows_git(&action.key()));
         let decision = plan.effective_versions(&plan.remaining(&going_ahead), &Keys::new());
-        plan.stack_files =
+        plan.kept_files =
             KeptFiles::choose(scope, &plan.target, &plan.observation.record, &decision)?;
     }
-    let Plan { target, actions, vetoes, moving, stack_files, .. } = plan;
-    *moving = stack_files.adjust(target.moving());
+    let Plan { target, actions, vetoes, moving, kept_files, .. } = plan;
+    *moving = kept_files.adjust(target.moving());
     // A stack that was deleted from git keeps its files for as long as it keeps its containers.
     let lingers =
         target.desired.leaving.is_some() && actions.iter().any(|it| it.reason == Reason::Deferred);

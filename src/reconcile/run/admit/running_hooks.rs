@@ -24,10 +24,10 @@ use crate::wait::Resumable;
 /// start the next hook or the container.
 const HANDOFF: Duration = Duration::from_secs(2);
 
-/// A wait for hooks. `began` and `last_seen` (when a hook last ran) are monotonic times.
+/// A wait for hooks. Its times are monotonic.
 pub struct HookWait {
     began: Duration,
-    last_seen: Duration,
+    hook_last_seen: Duration,
 }
 
 impl HookWait {
@@ -37,7 +37,7 @@ impl HookWait {
         Ok(in_the_way(scope, plan)?.first().map(|Container { compose_service, name, .. }| {
             log::info!(target: STEP_LOG, "{}: wait for the pre_start of {compose_service} ({name})", scope.name());
 scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_service}")));
-            HookWait { began: now, last_seen: now }
+            HookWait { began: now, hook_last_seen: now }
         }))
     }
 
@@ -49,9 +49,9 @@ scope.cx.clients.show(Doing::new(Phase::Running, format!("pre_start of {compose_
         // The wait ends shortly after the last hook. If hooks still run, it ends once it has lasted
         // `verify.timeout` and each hook is older than the time that a run would give it.
         let is_over = if hooks.is_empty() {
-            now - self.last_seen >= HANDOFF
+            now - self.hook_last_seen >= HANDOFF
         } else {
-            self.last_seen = now;
+            self.hook_last_seen = now;
             now - self.began >= scope.service.verify.timeout
                 && hooks.iter().all(|hook| is_overdue(scope.service, hook.created, scope.now()))
         };

@@ -35,8 +35,7 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     }
     queue.register_resources(scope.name(), resources(scope, plan));
     // A run that takes over a port never waits: the container that had the port has stopped
-    // already, so nobody serves the port until this run is done. `is_changing` shows that a change
-    // has begun.
+    // already, so nobody serves the port until this run is done.
     !scope.cx.clients.stop.is_changing() && queue.defer_if_related(scope.name())
 }
 

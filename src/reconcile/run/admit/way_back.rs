@@ -33,8 +33,7 @@ use crate::text::list::join_first;
 /// The result of the check.
 pub enum WayBack {
     Blocked,
-    /// Nothing is in the way. If data is restored, the `RestorePlan` names the containers that
-    /// stop.
+    /// Nothing is in the way. There is a plan if data is restored.
     Clear(Option<Box<RestorePlan>>),
 }
 
@@ -116,11 +115,14 @@ fn find_obstacle(
     };
     let unmoved = blocked::expected_unmoved(scope, plan)?;
     let blocked = blocked::find(plan, &blocked::obstacles(plan, &unmoved), &[]);
-    // In a rehearsal, `record` has the old release as if it were current. The record from before
+    // In a rehearsal, the record has the old release as if it were current. The record from before
     // the order has the release that really runs.
-    let before = record.before_order(OrderStage::Open);
+    let record_before_order = record.before_order(OrderStage::Open);
     let is_unchanged = |key| {
-        before.service(&key).zip(record.service(&key)).is_some_and(|(now, then)| now.runs_as(then))
+        record_before_order
+            .service(&key)
+            .zip(record.service(&key))
+            .is_some_and(|(running, ordered)| running.runs_as(ordered))
     };
     // A missing container that is the same in both releases does not block the rollback of the
     // others.
@@ -176,7 +178,6 @@ impl RestorePlan {
         if record.data.due.is_empty() {
             return Ok(None);
         }
-        // `members` describes the compose services of this service, and the data that they write.
         let (members, observation) = (plan.members(scope)?, &plan.observation);
         let places: BTreeSet<PathBuf> = due(record).map(|copy| copy.place.clone()).collect();
         let ties = members.ties(&places)?;

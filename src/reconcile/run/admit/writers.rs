@@ -64,12 +64,12 @@ pub fn blocked(
 
 /// Adds a `Source::Writer` veto for each wait that only a person can end, as when the writer's
 /// change is refused. That veto is shown in preference to the preflight's. It sets the wait apart
-/// from one that a later run ends by itself. `foreseen` previews the actions of another service.
+/// from one that a later run ends by itself.
 pub fn veto_waits_for_person(
     scope: RunScope<'_>,
     plan: &mut Plan,
     tried: &[Action],
-    foreseen: impl Fn(&Service) -> Vec<Action>,
+    preview_actions: impl Fn(&Service) -> Vec<Action>,
 ) -> Result<(), Problem> {
     let vetoed = plan.vetoes.services_of(Source::Preflight);
     // `NotReached` marks an action that only waits for something else.
@@ -82,12 +82,12 @@ pub fn veto_waits_for_person(
     let (actions, mut for_person) = (&plan.remaining(tried), Blocked::new());
     for wait in (Search { scope, plan, actions, leaving: &[] }).waits()? {
         let owner = wait.owner.as_ref().and_then(|name| scope.cx.config.service(name));
-        let theirs = match owner {
-            Some(owner) if owner.name != scope.service.name => foreseen(owner),
+        let writer_actions = match owner {
+            Some(owner) if owner.name != scope.service.name => preview_actions(owner),
             _ => plan.actions.clone(),
         };
-        if is_waiting(&wait.taker) && wait.needs_person(scope.cx, &theirs) {
-            let problem = wait.problem(scope, wait.way_out(scope, &theirs));
+        if is_waiting(&wait.taker) && wait.needs_person(scope.cx, &writer_actions) {
+            let problem = wait.problem(scope, wait.way_out(scope, &writer_actions));
             for_person.entry(wait.taker).or_insert(problem);
         }
     }
@@ -172,9 +172,10 @@ impl Wait {
         Problem::engine(Cause::NotReached, message, way_out)
     }
 
-    /// Advises how to end the wait. `actions` are those of the writer's service.
-    fn way_out(&self, scope: RunScope<'_>, actions: &[Action]) -> String {
-        let reason = actions.iter().find(|it| it.belongs_to(&self.writer)).map(|it| it.reason);
+    /// Advises how to end the wait.
+    fn way_out(&self, scope: RunScope<'_>, writer_actions: &[Action]) -> String {
+        let reason =
+            writer_actions.iter().find(|it| it.belongs_to(&self.writer)).map(|it| it.reason);
         let (remove, other) =
             (remove_orphan(&self.writer), self.owner.as_ref().filter(|it| *it != scope.name()));
         match (reason, other) {
@@ -197,15 +198,16 @@ impl Wait {
         }
     }
 
-    /// Returns true if no run will end the wait, given the `actions` of the writer's service.
-    fn needs_person(&self, cx: &Context<'_>, actions: &[Action]) -> bool {
+    /// Returns true if no run will end the wait.
+    fn needs_person(&self, cx: &Context<'_>, writer_actions: &[Action]) -> bool {
         let Some(owner) = self.owner.as_ref().filter(|_| self.kind == Kind::Undeclared) else {
             return true;
         };
-        let Some(action) = actions.iter().find(|action| action.belongs_to(&self.writer)) else {
+        let Some(action) = writer_actions.iter().find(|action| action.belongs_to(&self.writer))
+        else {
             // The plan has no action for the writer, so its profile is off and no run will touch
             // it. An empty plan only means that its service could not be planned.
-            return !actions.is_empty();
+            return !writer_actions.is_empty();
         };
         // A refusal by the quorum gate ends when the peers recover. Any other needs a person.
         let needs_consent = |action: &Action| {
@@ -219,7 +221,9 @@ impl Wait {
             // The writer's removal may be waiting for another compose service that needs the
             // writer, so it also counts if the change of another one needs a person.
             Reason::Deferred | Reason::Missing | Reason::Stopped => {
-                actions.iter().any(|it| needs_consent(it) || it.reason == Reason::Quarantined)
+                writer_actions
+                    .iter()
+                    .any(|it| needs_consent(it) || it.reason == Reason::Quarantined)
                     || has_waited_for_person(cx, owner, &self.writer)
             }
             Reason::Orphan
@@ -355,22 +359,22 @@ impl Search<'_> {
         Ok(waits)
     }
 
-    /// Returns true if `writer` has taken `data` over from `former`, which mounts `places`. That
-    /// takes a stored arrival of the writer on the data. If the arrival of either one names the
-    /// other, they share the data instead. If the arrivals cannot be read, a takeover is assumed.
+    /// Returns true if the writer has taken the data over from a former writer. That takes a stored
+    /// arrival of the writer on the data. If the arrival of either one names the other, they share
+    /// the data instead. If the arrivals cannot be read, a takeover is assumed.
     fn has_taken_over(
         &self,
         writer: &ServiceKey,
         data: &Data,
         former: &ServiceKey,
-        places: &[Data],
+        former_mounts: &[Data],
     ) -> bool {
         let Some(all) = arrivals::load(&self.scope.cx.state) else { return true };
         let arrival = |key: &ServiceKey, data: &Data| {
             all.iter().filter(|it| it.key == *key && it.data_sha256 == hash_of(data)).collect()
         };
         let of_writer: Vec<&Arrival> = arrival(writer, data);
-        let shared = places.iter().filter(|place| place.overlaps(data));
+        let shared = former_mounts.iter().filter(|place| place.overlaps(data));
         let mut of_former = shared.flat_map(|place| arrival(former, place));
         !of_writer.is_empty()
             && !of_writer.iter().any(|it| it.beside.contains(former))

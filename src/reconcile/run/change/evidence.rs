@@ -18,7 +18,7 @@ const CONTAINERS_MAX: usize = 5;
 
 /// Collects the output of the compose services with a bad verdict.
 pub fn collect_from_failed(scope: RunScope<'_>, observation: &Observation, applied: &mut Applied) {
-    let failed: Vec<ServiceKey> = applied.troubled().into_keys().collect();
+    let failed: Vec<ServiceKey> = applied.failed_or_stalled().into_keys().collect();
     // The output of the container that was replaced does not explain why the new one failed.
     for key in failed.iter().filter(|key| observation.containers_of(key).next().is_some()) {
         applied.evidence.retain(|it| ServiceKey::new(&it.project, &it.compose_service) != *key);

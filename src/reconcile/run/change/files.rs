@@ -50,9 +50,7 @@ pub fn move_for(
     record: &LockedRecord<'_>,
 ) -> Result<Unmoved, Problem> {
     let hotfixed = losing_hotfix(plan);
-    // The plan's field `stack_files` is the `KeptFiles`, which the functions below call
-    // `kept_files`. The module of the same name is the code that makes this choice.
-    let Plan { target, observation, vetoes, moving, stack_files, .. } = plan;
+    let Plan { target, observation, vetoes, moving, kept_files, .. } = plan;
     // The record of containers that renew takes over is stored first, while the files that they
     // were made from are still there.
     if record.memory().is_takeover()
@@ -61,7 +59,8 @@ pub fn move_for(
         log::debug!("{problem}");
     }
     // First move forward. A veto (a check's objection to the change) may hold the mounted files
-    // back and still let the stack files move. Then all but the `following` paths stay.
+    // back and still let the stack files move. Then only the paths that follow git in any case
+    // move.
     let mut to_move = target.unmoved(scope)?.0;
     let mut forward = Ok(());
     if vetoes.files_may_move() {
@@ -69,7 +68,7 @@ pub fn move_for(
         forward = move_forward(scope, target, moving, &to_move);
     } else if vetoes.stack_files_may_move() {
         let mut staying = to_move.clone();
-        staying.retain(|path| !covers(&stack_files.following, path));
+        staying.retain(|path| !covers(&kept_files.following_git, path));
         if staying != to_move {
             forward = move_forward(scope, target, &Moving::AllBut(staying), &to_move);
         }
@@ -77,8 +76,8 @@ pub fn move_for(
     // Other services get a run if they use a file with which this one has just failed or recovered.
     shared_files::tell_others(scope, record);
     // Then move back the files that have to match the release instead of the target.
-    let back = move_back(scope, target, record, moving, stack_files)
-        .and_then(|()| move_stacks_back(scope, target, record, stack_files, &hotfixed))
+    let back = move_back(scope, target, record, moving, kept_files)
+        .and_then(|()| move_stacks_back(scope, target, record, kept_files, &hotfixed))
         .and_then(|()| repair_waiting(scope, target, observation));
     match forward.and(back).err() {
         Some(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
@@ -87,7 +86,7 @@ pub fn move_for(
     target.unmoved(scope)
 }
 
-/// Moves files to the target. `due` has the files that differ from it beforehand.
+/// Moves files to the target.
 ///
 /// Another service may use a moved file too. If it has kept that file back, or has a change
 /// waiting, compose by hand would then start something else than it runs. So it gets one more run,
@@ -96,12 +95,12 @@ fn move_forward(
     scope: RunScope<'_>,
     target: &Target,
     moving: &Moving,
-    due: &BTreeSet<String>,
+    unmoved_before: &BTreeSet<String>,
 ) -> Result<(), Problem> {
     let used = target.stacks.used_paths(scope.top());
     scope.cx.worktree.move_files(scope.service, &used, moving, refuse_redirected_mounts)?;
-    if !due.is_empty() {
-        let moved = due - &target.unmoved(scope)?.0;
+    if !unmoved_before.is_empty() {
+        let moved = unmoved_before - &target.unmoved(scope)?.0;
         scope.rerun_services(|other| {
             other.pending.files.values().any(|kept| !kept.paths.is_disjoint(&moved))
                 || other.has_untried_change()
@@ -148,19 +147,19 @@ fn move_back(
             files.extend(recorded.files.keys().cloned());
             commit = recorded.files_commit(commit);
         }
-        // A new mount that is `following` does not go back, since the compose file names it.
+        // A new mount that follows git does not go back, since the compose file names it.
         if let Some(desired) = target.desired.service(key) {
             files.extend(
-                desired.files.keys().filter(|it| !kept_files.following.contains(*it)).cloned(),
+                desired.files.keys().filter(|it| !kept_files.following_git.contains(*it)).cloned(),
             );
         }
         by_commit.entry(commit).or_default().extend(&files - &shared);
         mounted.extend(files);
     }
     // If nothing moves forward, the other paths that the release uses (`record.paths`), such as its
-    // compose files, go back to the record's commit too, unless they are `following`.
+    // compose files, go back to the record's commit too, unless they follow git in any case.
     if *moving == Moving::Nothing && !by_commit.is_empty() {
-        let mut others = &(&record.paths - &mounted) - &kept_files.following;
+        let mut others = &(&record.paths - &mounted) - &kept_files.following_git;
         for stack in &target.stacks.list {
             // The record's commit advances only once the whole service has arrived, so it may be
             // too old for this stack. Say commit B changed `web` and `db`, and only `web` was

@@ -81,8 +81,8 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     Ok(())
 }
 
-/// Stores the record `begun`, in which a rehearsed order becomes a begun one. Protects the images
-/// that the order replaces from pruning.
+/// Stores a new record, in which a rehearsed order becomes a begun one. Protects the images that
+/// the order replaces from pruning.
 ///
 /// # Errors
 /// Fails if the record cannot be stored. Nothing has changed then.
@@ -90,10 +90,10 @@ pub fn begin(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &mut LockedRecord<'_>,
-    mut begun: Record,
+    mut new_record: Record,
 ) -> Result<(), Problem> {
     let mut outgoing = retain::Retainers::new();
-    if let Some(RollbackOrder { stage, .. }) = &mut begun.order
+    if let Some(RollbackOrder { stage, .. }) = &mut new_record.order
         && let OrderStage::Rehearsed(before) = stage.clone()
     {
         *stage = OrderStage::Begun(before);
@@ -103,8 +103,8 @@ pub fn begin(
             &plan.observation,
         );
     }
-    begun.images.retained.extend(outgoing.clone());
-    record.replace(begun)?;
+    new_record.images.retained.extend(outgoing.clone());
+    record.replace(new_record)?;
     let not_retained = retain::create(scope.cx.clients.engine()?, &outgoing, &[]);
     record.images.retained.retain(|id, _| !not_retained.contains(id));
     Ok(())

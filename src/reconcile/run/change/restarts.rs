@@ -38,10 +38,8 @@ use crate::wait::Resumable;
 pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
-    // `ties` knows who owns and who uses the data. `applied.stopped` is empty unless this run has
-    // stopped containers for a snapshot.
-    if let Some((ties, _)) =
-        applied.stopped_for_data.as_ref().filter(|_| !applied.stopped.is_empty())
+    if let Some((data_ties, _)) =
+        applied.stopped_for_data.as_ref().filter(|_| !applied.stopped_for_snapshot.is_empty())
     {
         let is_restart =
             |it: &&Action| it.starts_again() && record.data.stopped.contains(&it.key());
@@ -51,8 +49,8 @@ pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Ap
             .actions
             .iter()
             .map(Action::key)
-            .filter(|key| ties.needs(key).is_disjoint(&changing));
-        for group in ties.in_order(&startable.collect()) {
+            .filter(|key| data_ties.needs(key).is_disjoint(&changing));
+        for group in data_ties.in_order(&startable.collect()) {
             let actions = todo.actions.extract_if(.., |it| group.contains(&it.key())).collect();
             phases.push_back(Applying::restart(actions));
         }

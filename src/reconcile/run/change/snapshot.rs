@@ -1,6 +1,6 @@
-//! The snapshot step of a run: copies the data that `snapshot` lists before an image changes. A new
-//! `db` may migrate its data so that the old version cannot read it, and a rollback then needs the
-//! data as it was.
+//! The snapshot step of a run: copies the data that the setting `snapshot` lists before an image
+//! changes. A new `db` may migrate its data so that the old version cannot read it, and a rollback
+//! then needs the data as it was.
 //!
 //! The owners of the data (the compose services that mount it writable) and their clients are
 //! stopped first, so that nothing writes meanwhile. The record (the service's state file) lists
@@ -66,7 +66,7 @@ impl Snapshotting {
         self.copying = None;
         record.data.held.clear();
         if problem.trouble == Trouble::Interrupted {
-            restarts::start(scope, plan, applied.stopped.iter().rev());
+            restarts::start(scope, plan, applied.stopped_for_snapshot.iter().rev());
             delete_unused(&mut record.data);
             return Err(problem.into());
         }

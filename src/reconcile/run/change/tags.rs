@@ -16,7 +16,7 @@ use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
 use crate::state::Record;
 
-/// Puts each tag on the image that is to run once the `actions` are taken. The run calls this after
+/// Puts each tag on the image that is to run once the actions are taken. The run calls this after
 /// it has stored the attempt, which is an entry in the service's state file that says what is about
 /// to be created.
 pub fn move_for(
@@ -68,7 +68,7 @@ pub fn move_for(
     Ok(())
 }
 
-/// Returns true if the release in a `record` has an image of this reference, however it is spelled.
+/// Returns true if the release in a record has an image of this reference, however it is spelled.
 fn uses(record: &Record, reference: &str) -> bool {
     record.image_pairs().any(|(image, _)| listed(image) == listed(reference))
 }

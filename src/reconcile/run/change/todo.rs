@@ -21,9 +21,7 @@ use crate::state::record::extra_network::ExtraNetwork;
 /// Actions that are ready to be applied.
 #[derive(Default)]
 pub struct Todo {
-    /// The actions.
     pub actions: Vec<Action>,
-    /// The files of the working tree that are not as the target commit has them.
     pub unmoved: Unmoved,
     /// The handovers, in which one action takes a port, a name, an address or data from another.
     pub turns: Vec<InnerHandover>,
@@ -50,7 +48,7 @@ impl Todo {
             possible(&plan.actions, &obstacles, &applied.tried, observed, |it| !is_vetoed(it));
         // The containers that the snapshot has stopped start again, unless they are replaced or
         // removed.
-        snapshot_need::restarts(&mut actions, &applied.stopped);
+        snapshot_need::restarts(&mut actions, &applied.stopped_for_snapshot);
         applied.blocked = blocked::to_report(plan, &unmoved, &applied.tried);
         for action in &plan.actions {
             if (action.makes() || action.step == Step::Signal) && obstacles.waits_for_files(action)

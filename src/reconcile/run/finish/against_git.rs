@@ -53,8 +53,7 @@ struct Ending<'a> {
     decision: &'a Decision,
     /// The record that the run has stored.
     record: &'a Record,
-    /// The compose services whose containers have failed.
-    troubled: BTreeMap<ServiceKey, Problem>,
+    failed_or_stalled: BTreeMap<ServiceKey, Problem>,
 }
 
 /// Compares the service with git after the run has stored this `record`. The result is left in
@@ -76,8 +75,14 @@ pub fn note(
     if let Some(slot) = scope.compared.filter(|_| !scope.is_beside_build()) {
         // The cached list of files that containers have written may be out of date by now.
         scope.cx.worktree.diff().forget_if_replaced();
-        let ending =
-            Ending { scope, plan, applied, decision, record, troubled: applied.troubled() };
+        let ending = Ending {
+            scope,
+            plan,
+            applied,
+            decision,
+            record,
+            failed_or_stalled: applied.failed_or_stalled(),
+        };
         slot.replace(Some(ending.compare()));
     }
 }
@@ -264,7 +269,7 @@ impl Ending<'_> {
     /// (`LacksUpdate`). Any other wait does not concern it, except that for its own verification.
     fn beside_git(&self, action: &Action, position: Position) -> Position {
         let key = action.key();
-        if let Some(problem) = self.troubled.get(&key) {
+        if let Some(problem) = self.failed_or_stalled.get(&key) {
             return Position::Broken(headline(&problem.message));
         }
         let has_update = self.decision.pending.contains(&key)
@@ -407,7 +412,7 @@ impl Ending<'_> {
     /// yet.
     fn by_verdict(&self, action: &Action) -> Option<Position> {
         let key = action.key();
-        if let Some(problem) = self.troubled.get(&key) {
+        if let Some(problem) = self.failed_or_stalled.get(&key) {
             return Some(Position::failed(problem));
         }
         let is_tried = self.applied.action(&key).is_some_and(|tried| tried.step != Step::Remove);

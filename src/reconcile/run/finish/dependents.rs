@@ -16,9 +16,9 @@ use crate::reconcile::run::scope::RunScope;
 pub fn queue_repairs(scope: RunScope<'_>, plan: &Plan, applied: &Applied) {
     // Collect the compose services whose containers the run has restarted, acted on other than by a
     // signal, or stopped for a snapshot.
-    let mut started = applied.restarted.clone();
+    let mut started = applied.restarted_dependents.clone();
     started.extend(applied.tried.iter().filter(|it| it.step != Step::Signal).map(Action::key));
-    started.extend(applied.stopped.iter().map(Container::key));
+    started.extend(applied.stopped_for_snapshot.iter().map(Container::key));
     let mut dependents = BTreeSet::new();
     for container in started.iter().flat_map(|key| plan.observation.containers_of(key)) {
         dependents.extend(scope.cx.worktree.ownership().dependents(&container.name));

@@ -99,9 +99,8 @@ pub fn find(
 /// problem. Those that only fail because a dependency does are left out.
 fn failing(plan: &Plan, applied: &Applied) -> BTreeMap<ServiceKey, Problem> {
     // `Delay` vetoes are mostly back-offs, the waits before a failed start is tried again.
-    // `troubled` adds the containers that this run has found failing.
     let mut down = plan.vetoes.services_of(Source::Delay);
-    down.extend(applied.troubled());
+    down.extend(applied.failed_or_stalled());
     let mut failing = down.clone();
     failing.retain(|key, _| plan.target.failed_dependency(key, &down).is_none());
     // Add the others that have a veto against their action or image, as for a failed pull.

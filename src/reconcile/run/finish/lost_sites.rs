@@ -354,7 +354,7 @@ fn garbled(name: &str, entry: &KnownSite) -> Option<StackSite> {
     Some(StackSite { site, project, source: Source::Label, servers: entry.servers.clone() })
 }
 
-/// Stores that a site is lost, unless its `debt` has got more time meanwhile.
+/// Stores that a site is lost, unless its debt has got more time meanwhile.
 fn lose(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
     let services = debt.parties.iter().map(String::as_str).chain([scope.name()]);
     let changes = services.filter_map(|service| round::change_of(scope, service, debt.answered_at));

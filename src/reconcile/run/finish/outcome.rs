@@ -31,13 +31,13 @@ pub fn record(
 ) -> Result<Outcome, Problem> {
     let noted = debts::note(scope, plan, record, applied);
     plan.vetoes.add(Source::Record, Extent::LeftOut, noted.err());
-    // Check the containers that the run has not touched. `unrecorded` is the crash loop of a
-    // compose service that the record does not have yet.
-    let unrecorded = health_baseline::find_failing(scope, plan, record, applied)?;
+    // Check the containers that the run has not touched. A compose service that the record does not
+    // have yet may be in a crash loop.
+    let unrecorded_crash_loop = health_baseline::find_failing(scope, plan, record, applied)?;
     health_baseline::note(scope, plan, record, applied, report)?;
     // Here and below, `LeftOut` means that the veto stops no action and only competes to be the
     // error of the run. Adding `None` does nothing.
-    plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded);
+    plan.vetoes.add(Source::Failure, Extent::LeftOut, unrecorded_crash_loop);
     evidence::collect_from_failed(scope, &plan.observation, applied);
     // If a veto of higher rank is the error anyway, an explanation inside the root cause would
     // never be seen. It then becomes a note, like the others.
@@ -45,9 +45,9 @@ pub fn record(
     let failure = explain_skipped_rollbacks(scope, record, applied, root, report);
     plan.vetoes.add(Source::Failure, Extent::LeftOut, failure.or_else(|| not_reached(applied)));
     plan.vetoes.add(Source::Failure, Extent::LeftOut, nothing_to_start(scope, record));
-    let decision = pending::effective_versions(scope, plan, applied);
+    let effective_versions = pending::effective_versions(scope, plan, applied);
     // List the changes that still wait, for the report.
-    report.still_deferred.clone_from(&decision.deferred);
+    report.still_deferred.clone_from(&effective_versions.deferred);
     for action in &plan.actions {
         if action.step == Step::Nothing && action.reason != Reason::Held {
             // The line of this action in the report names its wait already.
@@ -55,9 +55,9 @@ pub fn record(
         }
     }
     // A failed version that git still asks for is an error in every run, not only in the first.
-    let quarantined = waits::problem(scope.name(), record, &decision);
+    let quarantined = waits::problem(scope.name(), record, &effective_versions);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
-    let stored = release::store(scope, plan, record, applied, &decision, report);
+    let stored = release::store(scope, plan, record, applied, &effective_versions, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());
     if applied.has_worked()
         && let Err(problem) = host_files::settle(scope, plan, record)
@@ -65,7 +65,7 @@ pub fn record(
         log::warn!("{}: {problem}", scope.name());
     }
     report.error = plan.vetoes.error().cloned();
-    Ok(result(plan, record, applied, &decision))
+    Ok(result(plan, record, applied, &effective_versions))
 }
 
 /// Says why each compose service that is not good was not rolled back. The explanation for the
@@ -104,9 +104,7 @@ fn result(plan: &Plan, record: &Record, applied: &Applied, decision: &Decision) 
         return result_with_error(&plan.target, applied, error);
     }
     let is_observed = plan.actions.iter().any(|action| action.reason == Reason::Observed);
-    // The first word that fits wins. `open` changes are left for the next run to judge, `tried` has
-    // the actions of this run, and `awaiting_age` the compose services whose new image is still too
-    // young. A `hold` is an operator's order to stay on this release.
+    // The first word that fits wins.
     if plan.vetoes.has(Source::Refusal) {
         Outcome::Refused
     } else if !applied.open.is_empty()
@@ -151,7 +149,7 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
 /// error stays the same from run to run.
 fn root_cause(plan: &Plan, applied: &Applied) -> Option<(ServiceKey, Problem)> {
     let (target, mut failing) = (&plan.target, plan.vetoes.services_of(Source::Delay));
-    failing.extend(applied.troubled());
+    failing.extend(applied.failed_or_stalled());
     let root = failing.iter().find(|(key, _)| target.failed_dependency(key, &failing).is_none());
     root.or(failing.first_key_value()).map(|(key, problem)| (key.clone(), problem.clone()))
 }

@@ -57,8 +57,8 @@ pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -
         remaining.iter().filter(|it| !it.is_idle()).map(Action::key).collect();
     unsettled.extend(observation.observed.images.values().flat_map(|it| it.kept.keys().cloned()));
     unsettled.retain(|key| !stack_files::is_observed(target, key));
-    // Of these, the outdated ones differ from the release in their declaration (`redeclared`),
-    // their image or a mounted file. One that is merely down is not outdated.
+    // Of these, the outdated ones differ from the release in their declaration, their image or a
+    // mounted file. One that is merely down is not outdated.
     let mut outdated =
         difference::redeclared(&target.stacks, &target.desired, &observation.record, &unsettled);
     for key in unsettled {
@@ -113,7 +113,7 @@ pub fn after_run(
         let needs_check = stack_files::has_any_of(target, stack, &to_check);
         // Start from the files that the stack had before the target commit. The plan has them
         // already if a wait concerns the stack.
-        let mut tree_files = match plan.stack_files.stacks.get(&name) {
+        let mut tree_files = match plan.kept_files.stacks.get(&name) {
             Some((older, _)) => older.clone(),
             None if needs_check => stack_files::older_files(scope, target, stack, record)?,
             None => continue,
@@ -211,8 +211,8 @@ pub fn warning(
             .into_iter()
             .find(|path| !applied.unmoved.touches(path));
         with_new_mounts.extend(moved_mount.map(|_| name.as_str()));
-        // Name the most telling difference. `in_tree` is what the compose files in the working tree
-        // declare, if that is not the release, and `past` is the version in the release.
+        // Name the most telling difference. A change has the working tree's declaration only if
+        // that is not the release's.
         would_start.extend(match (in_tree, plan.observation.record.service(key)) {
             (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
                 Some(format!("{name} as {}", new.image))
@@ -328,8 +328,8 @@ pub fn changed_mounts<'p>(
 }
 
 /// Returns true if compose by hand would start a new image although the reference, say
-/// `web:latest`, is still that of the release (`past`). That happens if the local tag has moved or
-/// is gone, or if compose pulls or builds the image before every start.
+/// `web:latest`, is still that of the release. That happens if the local tag has moved or is gone,
+/// or if compose pulls or builds the image before every start.
 fn gets_other_image(
     scope: RunScope<'_>,
     plan: &Plan,

@@ -29,13 +29,13 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     let Ok(new) = scope.cx.state.record(scope.name()) else { return WaitReport::default() };
     let advice = advice(scope.name(), &new);
     let mut asides = Vec::new();
-    // `told_by` names the event that gives the same news, should the run send it anyway.
-    let mut add_aside = |reason: &str, message: &str, told_by| {
+    // The run may send an event with the same news anyway.
+    let mut add_aside = |reason: &str, message: &str, event_with_same_news| {
         asides.push(Aside {
             reason: reason.to_owned(),
             message: hide(message),
             advice: advice.clone(),
-            told_by,
+            told_by: event_with_same_news,
         });
     };
     // A change that this run has tried and rolled back does not wait.
@@ -46,7 +46,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     };
     for (action, image_step) in joined(plan, old, &new).into_iter().filter(untried) {
         let Action { compose_service, detail, .. } = action;
-        let told_by = match action.reason {
+        let event_with_same_news = match action.reason {
             Reason::Refused => EventName::Refused,
             _ if applied.blocked.contains_key(&action.key()) => EventName::Failed,
             _ => EventName::Deferred,
@@ -56,7 +56,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
             Some(_) => format!("{change} waits too, since a rollback holds the service: {detail}"),
             None => format!("{change} waits too: {detail}"),
         };
-        add_aside(Reason::Deferred.name(), &message, Some(told_by));
+        add_aside(Reason::Deferred.name(), &message, Some(event_with_same_news));
     }
     // Announce a request to accept a refused change, if the previous run did not make the same one
     // and there is a `file` to commit its ID to. A run reports only one problem, so the failure of
@@ -134,11 +134,16 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
 }
 
 /// Describes the IDs that a commit has added to `approved` or `accepted` in `x-renew` in vain, as
-/// with a typing error. `earlier` has the settings that the previous run went by.
+/// with a typing error.
 ///
 /// An ID is reported only if its stack waits for one, and no new ID matches on this host. In any
 /// other case the IDs are likely to be meant for other hosts.
-fn stray_ids(plan: &Plan, old: &Record, new: &Record, earlier: &[Block]) -> Option<String> {
+fn stray_ids(
+    plan: &Plan,
+    old: &Record,
+    new: &Record,
+    earlier_settings: &[Block],
+) -> Option<String> {
     // Collect the compose services that wait for a person.
     let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
     let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));
@@ -147,7 +152,7 @@ fn stray_ids(plan: &Plan, old: &Record, new: &Record, earlier: &[Block]) -> Opti
     }
     let mut strays = Vec::new();
     for list in IdList::ALL {
-        let earlier_ids = Vec::from_iter(earlier.iter().flat_map(|block| block.ids(list)));
+        let earlier_ids = Vec::from_iter(earlier_settings.iter().flat_map(|block| block.ids(list)));
         let matched_ids: Vec<&String> = match list {
             IdList::Approved => new.approvals.given.iter().map(|it| &it.id).collect(),
             IdList::Accepted => old.pending.consent.given.iter().map(|it| &it.id).collect(),

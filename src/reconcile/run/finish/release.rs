@@ -52,14 +52,12 @@ use crate::state::containers::departed;
 use crate::state::{Probation, Record, releases};
 
 /// Builds and stores the record as it is after this run. An unchanged record causes no write.
-///
-/// `decision` says which version of each compose service is in effect at the end of the run.
 pub fn store(
     scope: RunScope<'_>,
     plan: &Plan,
     old: &LockedRecord<'_>,
     applied: &Applied,
-    decision: &Decision,
+    effective_versions: &Decision,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let Plan { target, observation, actions, .. } = plan;
@@ -90,7 +88,7 @@ pub fn store(
     // nothing to change, even while no window is open; but not in an inner run, which is a rollback
     // or a repair during a build. A service without a release always takes them.
     let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
-        && decision.deferred_images().next().is_none()
+        && effective_versions.deferred_images().next().is_none()
         && applied.tried.is_empty()
         && unmoved.0.is_empty();
     if deployment.arrived && new.attempts.is_empty()
@@ -114,8 +112,8 @@ pub fn store(
     // places of moved data.
     consent::settle(scope, &mut new);
     move_over::settle(observation, &mut new);
-    quarantine::carry_over(decision, old, &mut new);
-    quarantine::retry_if_old_cannot_start(scope, decision, applied, &mut new);
+    quarantine::carry_over(effective_versions, old, &mut new);
+    quarantine::retry_if_old_cannot_start(scope, effective_versions, applied, &mut new);
     shared_tags::note(scope, plan, old, &mut new, report);
     // This many earlier releases stay on the host, beside the current one.
     let n_kept = archive::n_kept(scope, old);
@@ -129,7 +127,7 @@ pub fn store(
     // Forget the networks that were joined by hand once the new containers have run.
     extra_networks::settle(scope, plan, &mut new, report);
     // If the pending changes cannot be worked out, the release must be stored all the same.
-    if let Err(problem) = note_pending(scope, plan, applied, decision, &mut new, report) {
+    if let Err(problem) = note_pending(scope, plan, applied, effective_versions, &mut new, report) {
         log::warn!("{}: cannot tell what compose by hand would start: {problem}", scope.name());
     }
     // The data of a compose service that leaves the release stays on the host. Its last version is
@@ -142,7 +140,7 @@ pub fn store(
 
     let stored = write(scope, plan, old, n_kept, &mut new);
     if stored.is_ok() {
-        against_git::note(scope, plan, applied, decision, &new);
+        against_git::note(scope, plan, applied, effective_versions, &new);
         orphans::announce(scope, plan, applied, old, &new);
         if let Err(problem) = orphans::forget_former(scope, plan, applied, old, &new) {
             log::warn!("{}: {problem}", scope.name());

@@ -74,16 +74,17 @@ pub fn note(
     new.pending.shared_tags = entries;
 }
 
-/// Returns true if the `other` service, whose record is `theirs`, may keep the new image waiting,
-/// and no run of it in this pass will warn of that.
-fn needs_notice(scope: RunScope<'_>, other: &Service, theirs: &Record) -> bool {
+/// Returns true if another service may keep the new image waiting, and no run of it in this pass
+/// will warn of that.
+fn needs_notice(scope: RunScope<'_>, other: &Service, other_record: &Record) -> bool {
     let name = other.name.as_str();
-    let other = other.with_settings(&theirs.settings.latest);
+    let other = other.with_settings(&other_record.settings.latest);
     let is_paused = !matches!(pause::active(&scope.cx.state, name, scope.now()), Ok(None));
     // It would not simply deploy the image: it needs an approval or a snapshot first, or has
     // changes that wait already.
-    let is_guarded =
-        other.asks_approval() || other.takes_snapshots() || !theirs.pending.changes.is_empty();
+    let is_guarded = other.asks_approval()
+        || other.takes_snapshots()
+        || !other_record.pending.changes.is_empty();
     let will_run = scope.cx.queue.is_pending(name) || scope.cx.queue.has_partner(name);
     (is_paused || is_guarded && !will_run)
         && !scope.cx.config.acknowledges(Some(&other), &Cause::StartsByHand)

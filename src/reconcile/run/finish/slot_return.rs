@@ -77,19 +77,19 @@ fn progress(
 ) -> Progress {
     let Plan { target, observation, .. } = plan;
     let images = Some(&observation.observed.images);
-    // Work out from the stored record which versions a failure holds back now (`failures`).
-    // `ever_failed` also has those that are due for another try.
+    // Work out from the stored record which versions a failure holds back now, and which have ever
+    // failed, including those that are due for another try.
     let waits = target.waits_in(scope, record, Some(observation));
     let decision = Decision::before_plan(&waits, &observation.observed);
-    let failures = decision.failures().into_map();
+    let held_back = decision.failures().into_map();
     let ever_failed = waits::of_failed(scope, record, &target.stacks, &target.desired, images);
     let mut keys: BTreeSet<ServiceKey> = plan.actions.iter().map(Action::key).collect();
     keys.retain(|key| journal.is_damaged || journal.changes.contains(&journal_key(key)));
     let mut progress = Progress::Done;
     for key in keys {
-        let failure = failures.get(&key);
+        let why_held_back = held_back.get(&key);
         if matches!(applied.verdicts.get(&key), Some(Verdict::Bad(_)))
-            || matches!(failure, Some(Why::Quarantine(_) | Why::Retry(_)))
+            || matches!(why_held_back, Some(Why::Quarantine(_) | Why::Retry(_)))
         {
             return Progress::Failed(key);
         }
@@ -102,7 +102,7 @@ fn progress(
         // The change also stays open if it went back with another failure, if it has begun and is
         // not known to be good (an attempt), or if its containers are unwell.
         if journal.kept.is_some() && hides_failure
-            || failure.is_some()
+            || why_held_back.is_some()
             || record.attempt(&key).is_some()
             || !applied.is_good(&key) && is_unwell(plan, record, &key)
         {

@@ -116,7 +116,7 @@ pub fn finish(
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     // Queue the services that share a namespace or volumes with a replaced container, and report on
-    // a rollback by hand (`ordered`) and on snapshots.
+    // a rollback by hand and on snapshots.
     dependents::queue_repairs(scope, plan, applied);
     ordered::report(scope, record, result, report);
     data_record::report(scope, record, applied, report);

@@ -37,7 +37,7 @@ pub struct Building {
     /// The image references that remain to be built, beginning with the one in progress.
     queue: VecDeque<String>,
     /// The progress of the first build in the `queue`.
-    present: Phase,
+    phase: Phase,
     /// The images of the current release that are gone from the host, and remain to be built again.
     /// They come first.
     rebuilds: Vec<Rebuild>,
@@ -75,13 +75,13 @@ impl Building {
         let queue: VecDeque<String> = ordered.into_iter().filter(is_due).cloned().collect();
         // `went_back` means that the last change failed and was rolled back.
         let is_waiting = !queue.is_empty() || !in_backoff.is_empty() && record.went_back;
-        let (present, results) = (Phase::NotBegun, BTreeMap::new());
+        let (phase, results) = (Phase::NotBegun, BTreeMap::new());
         let mut rebuilds = Rebuild::select(scope, plan, record)?;
         in_backoff.extend(
             backoff::skipped_images(scope, record, rebuilds.iter().map(|it| &it.lost.id), plan).all,
         );
         rebuilds.retain(|it| !in_backoff.contains_key(&it.lost.id));
-        Ok(Building { queue, present, rebuilds, results, in_backoff, is_waiting })
+        Ok(Building { queue, phase, rebuilds, results, in_backoff, is_waiting })
     }
 
     /// Continues the builds. A failure blocks only the compose services that need its image.
@@ -109,21 +109,26 @@ impl Building {
         // A pause ends the builds, and so frees the service for other commands.
         let is_paused = self.is_waiting && pause::paused(scope.cx, scope.service)?.is_some();
         if is_paused {
-            (self.present, self.queue) = (Phase::NotBegun, VecDeque::new());
+            (self.phase, self.queue) = (Phase::NotBegun, VecDeque::new());
         }
         let sources = Sources::of(&plan.target.stacks, scope.service);
         while let Some(reference) = self.queue.front() {
-            let job =
-                BuildJob { scope, plan, sources: &sources, reference, earlier: &self.results };
-            let result = outcome(self.present.advance(&job, record))?;
+            let job = BuildJob {
+                scope,
+                plan,
+                sources: &sources,
+                reference,
+                earlier_builds: &self.results,
+            };
+            let result = outcome(self.phase.advance(&job, record))?;
             // Only a build that got as far as running gets a note on untracked files.
             let built =
-                sources.get_own(reference).filter(|_| matches!(self.present, Phase::Running(..)));
+                sources.get_own(reference).filter(|_| matches!(self.phase, Phase::Running(..)));
             if let Some(note) = built.and_then(|source| untracked::note(scope, source)) {
                 log::warn!("{}: {note}", scope.name());
                 report.notes.push(note);
             }
-            self.present = Phase::NotBegun;
+            self.phase = Phase::NotBegun;
             self.results.extend(self.queue.pop_front().map(|reference| (reference, result)));
         }
         if self.is_waiting {
@@ -155,7 +160,7 @@ pub fn replan(
 ) -> Result<(), Problem> {
     let mut target = Target::resolve(scope, record)?;
     if pause::paused(scope.cx, scope.service)?.is_some() {
-        target.waiting.add(Waiter::All, Why::Pause);
+        target.found_waits.add(Waiter::All, Why::Pause);
     }
     let observation = target.observe(scope, record, &[].into())?;
     prune(scope.cx, scope.service, record, &observation);

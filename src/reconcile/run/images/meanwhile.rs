@@ -39,8 +39,8 @@ pub struct Meanwhile {
     polled_at: DateTime<Utc>,
     /// The containers that the last healing left down, on purpose or not.
     left_down: Down,
-    /// The monotonic time from which `left_down` is a reason to heal again.
-    retry_at: Duration,
+    /// Until this monotonic time, what the last healing left down is no reason to heal again.
+    heal_again_at: Duration,
 }
 
 impl Meanwhile {
@@ -48,16 +48,13 @@ impl Meanwhile {
     /// here, and left for the build to report.
     pub fn needs_healing(&mut self, scope: RunScope<'_>, record: &Record) -> bool {
         let clients = scope.cx.clients;
-        // `fault` is set when the engine has reported a fault of this service.
-        if !clients.fault.swap(false, Ordering::SeqCst)
-            && clients.clock.monotonic() < self.next_poll
-        {
+        let has_engine_reported_fault = clients.fault.swap(false, Ordering::SeqCst);
+        if !has_engine_reported_fault && clients.clock.monotonic() < self.next_poll {
             return false;
         }
         (self.next_poll, self.polled_at) = (clients.clock.monotonic() + POLL_EVERY, scope.now());
         let Ok(down) = down(scope, record) else { return false };
-        // What the last healing left down is no reason to heal again until `retry_at`.
-        let is_due = clients.clock.monotonic() >= self.retry_at;
+        let is_due = clients.clock.monotonic() >= self.heal_again_at;
         self.left_down.retain(|key, _| down.contains_key(key) && !is_due);
         down != self.left_down && matches!(pause::paused(scope.cx, scope.service), Ok(None))
     }
@@ -86,7 +83,7 @@ impl Meanwhile {
         scope.cx.clients.stop.end_change();
         **record = scope.load_record()?;
         self.left_down = down(scope, record)?;
-        self.retry_at = scope.cx.clients.clock.monotonic() + RETRY_AFTER;
+        self.heal_again_at = scope.cx.clients.clock.monotonic() + RETRY_AFTER;
         Ok(())
     }
 }

@@ -41,11 +41,10 @@ impl Pulling {
         let blocked = plan.bad_values(scope, &wanted)?;
         wanted.retain(|action| !blocked.contains_key(&action.key()));
         let mut jobs = pull_jobs::of(scope, plan, &wanted);
-        // `plan.pulled` has the references that this run has tried already, with or without
-        // success.
-        jobs.retain(|job| !plan.pulled.contains(&job.reference));
+        jobs.retain(|job| !plan.tried_pulls.contains(&job.reference));
         wanted.retain(|action| {
-            pull_jobs::own(plan, action).is_some_and(|own| !plan.pulled.contains(&own.reference))
+            pull_jobs::own(plan, action)
+                .is_some_and(|own| !plan.tried_pulls.contains(&own.reference))
         });
         Ok((!jobs.is_empty()).then(|| Box::new(Pulling { wanted, jobs, pulls: None })))
     }
@@ -65,7 +64,7 @@ impl Pulling {
             (Pulls::new(jobs.clone(), hopeless(scope, plan, record, jobs, &[])), before)
         });
         plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
-        plan.pulled.extend(jobs.iter().map(|job| job.reference.clone()));
+        plan.tried_pulls.extend(jobs.iter().map(|job| job.reference.clone()));
         record_pulls(scope, plan, record, wanted)?;
         // A pull can take long, so the peers' consent (the gate) may be outdated, and the
         // maintenance window may have closed.
@@ -89,7 +88,7 @@ impl Pulling {
 pub fn lacks_released_image(plan: &Plan) -> bool {
     let waiting = plan.actions.iter().filter(|action| !plan.target.follows_git(&action.key()));
     let mut jobs = waiting.filter_map(|action| pull_jobs::own(plan, action));
-    jobs.any(|job| !plan.pulled.contains(&job.reference))
+    jobs.any(|job| !plan.tried_pulls.contains(&job.reference))
 }
 
 /// For a preview, which pulls nothing: vetoes the builds and pulls that are known to fail, and

@@ -20,22 +20,21 @@ use crate::reconcile::verify::failure::restarting;
 use crate::state::{Forward, Quarantine, Record};
 
 /// The compose services that go forward again, with the failure that causes it.
-pub type Returning = BTreeMap<ServiceKey, Problem>;
+pub type GoingForward = BTreeMap<ServiceKey, Problem>;
 
 /// Finds the compose services that go forward again: those whose old version has failed after a
 /// rollback, and those of their dependencies that went back only because another compose service
-/// failed. The `record` is the service's state file, and has the quarantine.
+/// failed.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     applied: &Applied,
-) -> Result<Returning, Problem> {
-    let mut returning = Returning::new();
-    // The usual case: nothing is kept on its old version with a way forward. `waits` lists the
-    // compose services that are kept from git's version, with their reasons.
+) -> Result<GoingForward, Problem> {
+    let mut going_forward = GoingForward::new();
+    // The usual case: nothing is kept on its old version with a way forward.
     if !plan.target.waits().by_service.keys().any(|key| entry_of(plan, record, key).is_some()) {
-        return Ok(returning);
+        return Ok(going_forward);
     }
     let mut failed = applied.failed();
     // The old version may crash only after its verification has ended. So a container in a crash
@@ -67,13 +66,13 @@ pub fn find(
             // A new `web` may need the new `db`, so that goes forward too, unless it has failed.
             for needed in plan.target.dependencies_of(&key) {
                 if entry_of(plan, record, &needed).is_some_and(|entry| !entry.is_culprit()) {
-                    returning.entry(needed).or_insert_with(|| problem.clone());
+                    going_forward.entry(needed).or_insert_with(|| problem.clone());
                 }
             }
-            returning.insert(key, problem);
+            going_forward.insert(key, problem);
         }
     }
-    Ok(returning)
+    Ok(going_forward)
 }
 
 /// Returns the quarantine entry that keeps a compose service on its old version, if the entry
@@ -83,10 +82,10 @@ fn entry_of<'r>(plan: &Plan, record: &'r Record, key: &ServiceKey) -> Option<&'r
     record.last_quarantine(key).filter(|entry| entry.forward == Some(Forward::Possible))
 }
 
-/// Lifts the quarantine of the `returning` compose services and stores the record. An ordinary run
-/// then deploys their new versions.
-pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &Returning) {
-    for (key, problem) in returning {
+/// Lifts the quarantine of the compose services that go forward, and stores the record. An ordinary
+/// run then deploys their new versions.
+pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, going_forward: &GoingForward) {
+    for (key, problem) in going_forward {
         let entries =
             record.quarantine.get_mut(&key.project).and_then(|of| of.get_mut(&key.service));
         if let Some(entry) = entries.and_then(|entries| entries.last_mut()) {
@@ -109,12 +108,12 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, returning: &R
 /// Merges the report of the inner run, which went `forward`, into that of the outer run, and
 /// returns the result of both.
 pub fn conclude(
-    returning: &Returning,
+    going_forward: &GoingForward,
     forward: ServiceReport,
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Outcome {
-    for (key, problem) in returning {
+    for (key, problem) in going_forward {
         let has_gone = forward.tried.iter().any(|it| it.belongs_to(key) && it.makes());
         let fate =
             if has_gone { "went forward again, because" } else { "cannot go forward, although" };
@@ -124,7 +123,7 @@ pub fn conclude(
     // If the new version has failed as well, name both failures. Alone, that of the new version
     // would read as that of the old one.
     if let (Some(new), Some(old), Some(Outcome::Failed)) =
-        (&mut report.error, returning.values().next(), forward.result)
+        (&mut report.error, going_forward.values().next(), forward.result)
         && !forward.tried.is_empty()
     {
         new.message =

@@ -294,19 +294,19 @@ impl Review<'_> {
             } else {
                 return Ok(None);
             };
-        // Ask whether a neighbour (`by`) excuses the failure, from the container's last start until
-        // it failed. `judge` weighs the symptom against that excuse.
+        // Ask whether a neighbour excuses the failure, from the container's last start until it
+        // failed. `judge` weighs the symptom against that excuse.
         let failed_at = if is_unhealthy { now } else { ended };
-        let (excuse, by) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
+        let (excuse, neighbour) = neighbours.excuse(started.min(failed_at)..failed_at).unzip();
         if judge(Period::Probation, sign, excuse, Time::Left) == Ruling::Fail {
             return Ok(Some((cause, message + lack_of_memory(clients, &seen.id))));
         }
-        let why = |by| {
+        let why = |neighbour| {
             format!(
-                "{by} was down or had just started, and may be the cause; a later run rolls back if it is not"
+                "{neighbour} was down or had just started, and may be the cause; a later run rolls back if it is not"
             )
         };
-        skipped_rollbacks.extend(by.map(|by| (key, why(by))));
+        skipped_rollbacks.extend(neighbour.map(|neighbour| (key, why(neighbour))));
         Ok(None)
     }
 
@@ -434,14 +434,15 @@ impl Review<'_> {
         skipped_rollbacks.extend(kept.iter().map(|key| (key.clone(), KEPT.to_owned())));
         let now = self.scope.now();
         for Versions { key, new, .. } in versions {
-            // One that has not failed itself goes back under the first failure, which `with` names.
+            // One that has not failed itself goes back under the first failure.
             let fault = faults.get_key_value(&key).or(faults.first_key_value());
             let goes = !kept.contains(&key) && self.hindrance(&key).is_none();
             let Some((culprit, (cause, message))) = fault.filter(|_| goes) else { continue };
-            // `absent` says that the change was a removal. The new version has passed its
-            // verification, so going `forward` to it again is possible if the old one fails.
+            let was_removal = self.record.service(&key).is_none();
+            // The new version has passed its verification, so going forward to it again is possible
+            // if the old one fails.
             let entry = Quarantine {
-                absent: self.record.service(&key).is_none(),
+                absent: was_removal,
                 with: (*culprit != key).then(|| culprit.clone()),
                 forward: Some(Forward::Possible),
                 ..Quarantine::new(new, &self.record.commit, now, cause, message)

@@ -23,8 +23,8 @@ use crate::stacks::stack::{Stack, declared};
 use crate::state::Record;
 use crate::state::record::sites::Login;
 
-/// The logins among the releases of all services. The `record` is that of the run.
-pub fn released(scope: RunScope<'_>, record: &Record) -> Logins {
+/// The logins among the releases of all services.
+pub fn released(scope: RunScope<'_>, own_record: &Record) -> Logins {
     // Most hosts have no login, and a search of the records is much cheaper than to parse them.
     let state = &scope.cx.state;
     if !record.services().any(|(_, it)| defines_login(&it.definition["service"]))
@@ -36,7 +36,9 @@ pub fn released(scope: RunScope<'_>, record: &Record) -> Logins {
     let read = |other: &Service| state.record(other.name.as_str()).ok();
     let records = Vec::from_iter(others::all(scope).filter_map(|it| Some((it, read(it)?))));
     let mut candidates = Vec::new();
-    for (service, record) in records.iter().map(|(a, b)| (*a, b)).chain([(scope.service, record)]) {
+    for (service, record) in
+        records.iter().map(|(a, b)| (*a, b)).chain([(scope.service, own_record)])
+    {
         let members = record.services().filter(|(_, it)| it.replicas > 0);
         candidates
             .extend(members.map(|(key, it)| candidate(service, key, &it.definition["service"])));

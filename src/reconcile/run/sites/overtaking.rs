@@ -48,11 +48,11 @@ pub enum Overtaking {
 }
 
 impl Overtaking {
-    /// Returns what ends the wait, if that has come. `wanted` says which commit may, if any.
+    /// Returns what ends the wait, if that has come. A commit ends it only if it is the wanted fix.
     pub fn poll(
         &mut self,
         scope: RunScope<'_>,
-        wanted: impl FnOnce() -> Option<WantedFix>,
+        wanted_fix: impl FnOnce() -> Option<WantedFix>,
     ) -> Option<Overtaker> {
         // The change of renew's own stack ends with its helper.
         if scope.is_inner() || own::has_helper(scope.service) {
@@ -67,8 +67,9 @@ impl Overtaking {
             Overtaking::Due(at) if now < *at => {}
             Overtaking::Due(_) => {
                 let RunScope { cx, configured, .. } = scope;
-                let start =
-                    |search| FixSearch::start(search, cx.clients, cx.config, configured, wanted()?);
+                let start = |search| {
+                    FixSearch::start(search, cx.clients, cx.config, configured, wanted_fix()?)
+                };
                 *self = Overtaking::Begun(cx.search_fix.and_then(start));
             }
             Overtaking::Begun(search) => return search.as_ref()?.poll().map(Overtaker::Commit),

@@ -13,23 +13,23 @@ use crate::state::{Record, ServiceRecord};
 /// The way back where no release is.
 const REVERT: &str = "`git revert` of its commit undoes a stack that has come or gone";
 
-/// Describes what a `service` has changed since the time `at`, and the way to undo that.
+/// Describes what a service has changed since a time, and the way to undo that.
 pub fn change_of(
     scope: RunScope<'_>,
     service: &str,
-    at: DateTime<Utc>,
+    since: DateTime<Utc>,
 ) -> Option<(String, String)> {
     let record = scope.cx.state.record(service).ok()?;
     if record.services().next().is_none() && record.attempts.is_empty() {
         return Some((format!("{service} (taken down)"), REVERT.to_owned()));
     }
-    let recent = others::changed_since(&scope.cx.state, service, &record, at);
+    let recent = others::changed_since(&scope.cx.state, service, &record, since);
     let parts = Vec::from_iter(parts_of(&record, recent.as_ref())).join(", ");
     if parts.is_empty() {
         // The site may have needed the change that has gone back.
         let advice =
             format!("{} tries the change of {service} again", NextCommand::Retry.command(service));
-        let went_back = record.went_back && record.at > Some(at);
+        let went_back = record.went_back && record.at > Some(since);
         return went_back.then(|| (format!("{service} (rolled back)"), advice));
     }
     // A change that has failed and stays is no release, so the present one is the way back.

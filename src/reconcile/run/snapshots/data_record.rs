@@ -91,7 +91,7 @@ pub fn review(
             &Change { changed: &changed, failed: &changed, served: &served },
             &changed,
         )?;
-        Ok::<_, Problem>(back.is_some_and(|back| back.stays.is_some()))
+        Ok::<_, Problem>(back.is_some_and(|back| back.why_data_stays.is_some()))
     };
     // An attempt is a change that has begun, and an order is a rollback that a person has
     // requested. Without either, the snapshot is not needed. It stays fresh only if a new version
@@ -157,13 +157,12 @@ pub fn use_last_resort(record: &mut Record) -> bool {
 }
 
 /// Marks the snapshots that are no longer wanted for deletion in the `new` record, and returns a
-/// note on each. `old` is the record from before the run. The service keeps `n_kept` releases
-/// beside the current one.
+/// note on each.
 pub fn expire(
     scope: RunScope<'_>,
     plan: &Plan,
-    old: &Record,
-    n_kept: usize,
+    before_run: &Record,
+    n_earlier_releases: usize,
     new: &mut Record,
 ) -> Vec<String> {
     // No snapshot expires while an order of `renew rollback` is open, because the order may restore
@@ -177,10 +176,12 @@ pub fn expire(
     // A snapshot is kept as long as its release is. After that it is a "spare", and the newest
     // spare may stay for a week if its disk has room. Without a new release, no snapshot changes
     // sides.
-    let is_kept = |copy: &DataCopy| match current == old.release {
+    let is_kept = |copy: &DataCopy| match current == before_run.release {
         _ if copy.release == current => true,
         true => !copy.is_spare,
-        false => earlier.iter().rev().take(n_kept).any(|release| release.id == copy.release),
+        false => {
+            earlier.iter().rev().take(n_earlier_releases).any(|release| release.id == copy.release)
+        }
     };
     // If a pull has failed for lack of space, snapshots on the disk of the images make room.
     let is_disk_low = plan.vetoes.error().is_some_and(|error| error.cause == Cause::DiskLow);
@@ -202,16 +203,16 @@ pub fn expire(
     expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
 }
 
-/// Deletes snapshots to make room for a new one. `paths` are folders of copies. All other copies of
-/// the same moment go with them, since half of a snapshot is of no use.
+/// Deletes snapshots to make room for a new one. All other copies of the same moment go with those
+/// in the folders, since half of a snapshot is of no use.
 pub fn give_up(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
-    paths: &BTreeSet<PathBuf>,
+    copy_folders: &BTreeSet<PathBuf>,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
     let mut rest = record.clone();
-    let named = || record.data.copies.iter().filter(|copy| paths.contains(&copy.path));
+    let named = || record.data.copies.iter().filter(|copy| copy_folders.contains(&copy.path));
     for copy in rest.data.copies.iter_mut().filter(|copy| named().any(|it| it.is_beside(copy))) {
         report.notes.push(announce_deletion(scope, copy));
         copy.stage = CopyStage::Unused;
@@ -242,8 +243,8 @@ pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &
     if scope.is_inner() || data.copies.is_empty() {
         return;
     }
-    // `held` are the clients that renew kept down during the change. They have not failed
-    // themselves, but their absence may be why the new version did.
+    // The clients that renew kept down during the change have not failed themselves, but their
+    // absence may be why the new version did.
     let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
     if has_failed && !data.held.is_empty() {
         report.notes.push(format!(

@@ -39,8 +39,8 @@ pub struct DataRollback {
     pub copies: ChosenSnapshots,
     /// The changed owners and clients of that data.
     pub users: Keys,
-    /// The reason why renew does not restore the snapshot by itself.
-    pub stays: Option<Stays>,
+    /// renew restores the snapshot by itself unless there is such a reason.
+    pub why_data_stays: Option<Stays>,
     /// If it is restored, the containers that must not talk to an owner until then.
     pub silences: Silences,
 }
@@ -65,23 +65,24 @@ pub struct Served {
 }
 
 /// Finds the snapshot that was taken for a failed change, and judges whether renew may restore it.
-/// `tied` are the compose services involved in the failure; only data connected to them counts.
+/// Only the data that is connected to the compose services of the failure counts.
 ///
 /// Returns `None` if there is no such snapshot, if no changed compose service has run since, or if
-/// a restore is impossible. If a restore is possible but could lose writes, `stays` says why.
+/// a restore is impossible. If a restore is possible but could lose writes, the result says why the
+/// data stays.
 pub fn find(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     change: &Change<'_>,
-    tied: &Keys,
+    involved_in_failure: &Keys,
 ) -> Result<Option<DataRollback>, Problem> {
     // A snapshot is `Fresh` while its change is being judged. It has one copy for each folder.
     let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
     let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
-    let circle = ties.circle(tied);
+    let circle = ties.circle(involved_in_failure);
     fresh.retain(|copy| circle.places.contains(&copy.place));
     let ran = ran(scope, plan, record, change, &circle, taken)?;
     let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
@@ -112,21 +113,21 @@ pub fn find(
     Ok(Some(DataRollback {
         copies,
         users: &circle.members & change.changed,
-        stays: verdict.clone().err(),
+        why_data_stays: verdict.clone().err(),
         silences: verdict.unwrap_or_default(),
     }))
 }
 
 /// Checks once more, right before the owners stop for a restore that renew has begun by itself.
 /// Returns a reason to leave the data that has come up since `find` judged the snapshot, such as a
-/// pause or a call to an owner. `taken` is the time of the snapshot.
+/// pause or a call to an owner.
 pub fn late_reason(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
-    taken: DateTime<Utc>,
+    snapshot_at: DateTime<Utc>,
 ) -> Result<Option<Stays>, Problem> {
-    if was_paused(scope, taken)? {
+    if was_paused(scope, snapshot_at)? {
         return Ok(Some(Stays::Paused));
     }
     // The restore was decided on the condition that certain callers have not talked to an owner.
@@ -136,7 +137,7 @@ pub fn late_reason(
     if owners.is_empty() {
         return Ok(None);
     }
-    with_neighbourhood(scope, plan, taken, |host| {
+    with_neighbourhood(scope, plan, snapshot_at, |host| {
         for container in owners.into_iter().flat_map(|key| plan.observation.containers_of(key)) {
             // The containers that can reach the owner, as through a shared network.
             for neighbour in host.around(container)? {

@@ -42,7 +42,7 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
         }
     }
     notes.extend(left_out(plan));
-    notes.extend(untied(scope, plan, &copied));
+    notes.extend(untied_data_note(scope, plan, &copied));
     notes
 }
 
@@ -56,26 +56,27 @@ pub fn left_out(plan: &Plan) -> Option<String> {
 
 /// Returns a note on data that the `snapshot` list names but that this change does not copy, with
 /// advice. If `web` gets a new image but has no `depends_on` on `db`, renew sees no tie between
-/// them, and does not copy the data of `db`. `copied` is what the snapshot does cover.
-fn untied(scope: RunScope<'_>, plan: &Plan, copied: &Circle) -> Option<String> {
+/// them, and does not copy the data of `db`.
+fn untied_data_note(scope: RunScope<'_>, plan: &Plan, copied_circle: &Circle) -> Option<String> {
     // The compose services that get a new image, but neither call for a snapshot nor are part of
     // it.
     let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
-        - &copied.members;
+        - &copied_circle.members;
     // A note is of use only if there is such a compose service, or some other data is copied.
-    if untied.is_empty() && copied.places.is_empty() || plan.snapshot.is_first_start {
+    if untied.is_empty() && copied_circle.places.is_empty() || plan.snapshot.is_first_start {
         return None;
     }
     let (listed, _) = data(scope, plan).ok()?;
-    let mut left = Vec::new();
+    let mut not_copied = Vec::new();
     for (place, wanted) in listed.iter().filter(|(_, wanted)| wanted.origin == Origin::Named) {
-        left.extend((!copied.places.contains(place)).then(|| wanted.data.to_string()));
+        not_copied.extend((!copied_circle.places.contains(place)).then(|| wanted.data.to_string()));
     }
     let advice = match scope.service.starts_first() {
         true => "with start_first, only a new image of its owner copies it",
         false => "a compose service that uses it needs depends_on on its owner",
     };
-    (!left.is_empty()).then(|| format!("not copied for this change: {}; {advice}", left.join(", ")))
+    (!not_copied.is_empty())
+        .then(|| format!("not copied for this change: {}; {advice}", not_copied.join(", ")))
 }
 
 /// Says which clients are kept down during the change, what a failure would mean for the data, and
@@ -95,9 +96,10 @@ fn describe(
         return Ok(notes);
     }
     // renew never restores by itself if `snapshot: true` has left data out, or if the data is tied
-    // to something `outside`, such as a database of another stack.
+    // to something outside, such as a database of another stack.
     if snapshot.is_partial(circle) {
-        let why = snapshot.outside.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
+        let why =
+            snapshot.outside_ties.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
         notes.push(format!("if the change fails, the data stays: {why}"));
         return Ok(notes);
     }

@@ -20,8 +20,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::neighbours::Neighbourhood;
 use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
 
-/// Collects who could have called the members of a circle since a snapshot was `taken`. `ran` has
-/// the members that have run since, and in which version.
+/// Collects who could have called the members of a circle since a snapshot was taken.
 ///
 /// A neighbour is a container that can reach a member. An outsider is any other caller, such as a
 /// program on the host.
@@ -29,16 +28,20 @@ pub fn observe(
     scope: RunScope<'_>,
     plan: &Plan,
     circle: &Circle,
-    ran: BTreeMap<ServiceKey, Ran>,
-    taken: DateTime<Utc>,
+    members_that_ran: BTreeMap<ServiceKey, Ran>,
+    snapshot_at: DateTime<Utc>,
 ) -> Result<SinceSnapshot, Problem> {
-    with_neighbourhood(scope, plan, taken, |host| {
-        // `beside` has the compose services outside the circle that have run.
-        let mut since =
-            SinceSnapshot { beside: host.beside(&circle.members)?, ..SinceSnapshot::default() };
-        since.down = circle.members.iter().filter(|key| !ran.contains_key(key)).cloned().collect();
+    with_neighbourhood(scope, plan, snapshot_at, |host| {
+        let others_that_ran = host.beside(&circle.members)?;
+        let mut since = SinceSnapshot { beside: others_that_ran, ..SinceSnapshot::default() };
+        since.down = circle
+            .members
+            .iter()
+            .filter(|key| !members_that_ran.contains_key(key))
+            .cloned()
+            .collect();
         // The writes of a failed version are what a restore is meant to undo, so skip its callers.
-        for (key, _) in ran.iter().filter(|(_, how)| **how != Ran::Failed) {
+        for (key, _) in members_that_ran.iter().filter(|(_, how)| **how != Ran::Failed) {
             for container in plan.observation.containers_of(key) {
                 since.neighbours.entry(key.clone()).or_default().extend(host.around(container)?);
                 // Of several replicas, keep the finding that most suggests a caller.
@@ -46,7 +49,7 @@ pub fn observe(
                 *worst = host.outsider(container)?.max(worst.clone());
             }
         }
-        Ok(SinceSnapshot { ran, ..since })
+        Ok(SinceSnapshot { ran: members_that_ran, ..since })
     })
 }
 

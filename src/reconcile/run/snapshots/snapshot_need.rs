@@ -52,7 +52,7 @@ pub struct SnapshotPlan {
     pub held: Keys,
     /// The ties to something outside the snapshot, such as a database of another stack. Each is
     /// listed under one data path of its circle.
-    pub outside: BTreeMap<PathBuf, OutsideTie>,
+    pub outside_ties: BTreeMap<PathBuf, OutsideTie>,
 }
 
 /// Returns the scanner that finds the data of a service and checks whether it can be copied.
@@ -65,8 +65,8 @@ pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan) -> DataScanner<'a> {
     DataScanner { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
 }
 
-/// Returns the data that `snapshot` lists and the ties of compose services to it. Both are found
-/// once in a run.
+/// Returns the data that the setting `snapshot` lists, and the ties of compose services to it. Both
+/// are found once in a run.
 pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
     let found = plan.snapshot.data.get_or_init(|| {
         let listed = scanner(scope, plan).listed()?;
@@ -94,12 +94,12 @@ pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
 
 /// Returns the compose services to which `actions` give another image, if this run takes snapshots.
 /// Left out are those that the configuration exempts, and those whose data an earlier run has
-/// already `copied` for this change.
+/// already copied for this change.
 pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
     let wanted = actions.iter().filter(|action| {
         plan.snapshot.is_wanted
             && action.makes()
-            && !plan.snapshot.copied.contains(&action.key())
+            && !plan.snapshot.already_copied.contains(&action.key())
             && !scope.service.for_compose_service(&action.compose_service).is_exempt_from_snapshots
     });
     wanted.filter(|action| changes_image(plan, action)).map(Action::key).collect()
@@ -116,11 +116,10 @@ fn changes_image(plan: &Plan, action: &Action) -> bool {
         return false;
     };
     let image = observation.observed.image_of(&key, &declared.image).unwrap_or_default();
-    // The reason of the action may not show the new image. So also ask if an earlier run has
-    // `begun` to change it, and compare with the release: by id, or by reference if it is not
-    // pulled yet.
+    // The reason of the action may not show the new image. So also ask if an earlier run has begun
+    // to change it, and compare with the release: by id, or by reference if it is not pulled yet.
     matches!(action.reason, Reason::Image | Reason::Build)
-        || plan.snapshot.begun.contains(&key)
+        || plan.snapshot.begun_image_changes.contains(&key)
         || observation.record.service(&key).is_none_or(|past| match &image.local_id {
             Some(id) => *id != past.image_id && !image.aliases.contains(&past.image_id),
             None => declared.image != past.image,
@@ -161,7 +160,7 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
 }
 
 /// Returns the circle around the data that is really copied. No container stops for data that the
-/// `scan` has left out.
+/// scan has left out.
 fn copied_circle(ties: &DataTies, scan: &DataScan) -> Circle {
     let places: BTreeSet<PathBuf> = scan.parts.iter().map(|part| part.place.clone()).collect();
     ties.circle(&ties.owners(&places))
@@ -228,14 +227,15 @@ impl SnapshotPlan {
         let changed = changing.map(Action::key).collect();
         // The data may fall into several independent circles. Look once in each for a tie to the
         // outside.
-        let (mut outside, mut unchecked) = (BTreeMap::new(), circle.places.clone());
+        let (mut outside_ties, mut unchecked) = (BTreeMap::new(), circle.places.clone());
         while let Some(place) = unchecked.pop_first() {
             let tied = ties.circle(&ties.owners(&[place.clone()].into()));
-            outside.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
+            outside_ties.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
             unchecked = &unchecked - &tied.places;
         }
         let (ties, held) = (ties.clone(), Keys::new());
-        let mut snapshot = SnapshotPlan { scan, ties, circle, changed, stopping, held, outside };
+        let mut snapshot =
+            SnapshotPlan { scan, ties, circle, changed, stopping, held, outside_ties };
         snapshot.held = snapshot.to_hold(scope, plan, actions)?;
         Ok(Some(snapshot))
     }
@@ -253,7 +253,7 @@ impl SnapshotPlan {
         running.retain(|key| plan.is_running(key));
         let (acted_on, changed) = (acted_on(actions), self.changed.clone());
         // First find the candidates. Then exclude those that a running container seems to need
-        // although no compose file says so (`in_demand`).
+        // although no compose file says so.
         let mut parts = Parts { acted_on, changed, running, in_demand: Keys::new() };
         parts.in_demand = in_demand(scope, plan, ties, circle, &ties.held(circle, &parts))?;
         // A client that has crashed is held too, or healing would start it during the change.
@@ -268,10 +268,9 @@ impl SnapshotPlan {
     /// Returns true if `snapshot: true` has left out some data of a circle, or the circle is tied
     /// to something outside. renew then restores none of its data by itself.
     pub fn is_partial(&self, circle: &Circle) -> bool {
-        circle
-            .places
-            .iter()
-            .any(|place| self.scan.left_out.contains_key(place) || self.outside.contains_key(place))
+        circle.places.iter().any(|place| {
+            self.scan.left_out.contains_key(place) || self.outside_ties.contains_key(place)
+        })
     }
 
     /// Shows in the plan that compose services which have nothing else to do stop for the snapshot

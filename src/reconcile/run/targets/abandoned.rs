@@ -200,7 +200,7 @@ fn repository_of(image: &str) -> String {
     repository.strip_prefix("library/").unwrap_or(repository).to_owned()
 }
 
-/// Returns false only if a `folder` is seen to hold nothing but empty folders.
+/// Returns false only if a folder is seen to hold nothing but empty folders.
 fn has_data(folder: &Path, depth: u8) -> bool {
     let Ok(entries) = Files::OWN.list(folder) else { return true };
     entries

@@ -37,12 +37,10 @@ pub fn review(
     planned: &[Action],
     record: &mut Record,
 ) -> bool {
-    // `request` is an ID that renew has offered, and `given` a consent that a commit has given. A
-    // danger is a refusal. `unplanned` has those that the planner does not know.
     let Consent { request, given, .. } = &record.pending.consent;
-    let mut unplanned = unplanned_dangers(scope, target);
+    let mut unplanned_refusals = unplanned_dangers(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
-        && unplanned.is_empty()
+        && unplanned_refusals.is_empty()
         && request.is_none()
         && given.is_none();
     // A commit can take back what another has accepted, but not in the middle of that change.
@@ -70,9 +68,9 @@ pub fn review(
     let before = record.accepted.clone();
     let Consent { given, n_ended, used, .. } = record.pending.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
-    unplanned.retain(|danger| !record.accepted.contains(&danger.fingerprint));
+    unplanned_refusals.retain(|danger| !record.accepted.contains(&danger.fingerprint));
     let refused = may_offer_id.then(|| acceptable(&at, &record.accepted)).flatten();
-    let refused = refused.map(|of_plan| [of_plan, unplanned].concat()).unwrap_or_default();
+    let refused = refused.map(|of_plan| [of_plan, unplanned_refusals].concat()).unwrap_or_default();
     let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
     // The earlier consent lasts while git lists its ID, and nothing more is at stake than then.
     let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));

@@ -23,7 +23,7 @@ pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Ke
     if keys.is_empty() {
         return keys;
     }
-    // `memory` is the planner's view of the record, with hashes that are comparable with git's.
+    // Only the planner's view of the record has hashes that are comparable with git's.
     let memory = stacks.memory(record);
     keys.retain(|key| match (desired.service(key), record.service(key).zip(memory.service(key))) {
         (Some(new), Some((old, remembered))) => {
@@ -36,22 +36,22 @@ pub fn redeclared(stacks: &Stacks, desired: &Desired, record: &Record, keys: &Ke
     keys
 }
 
-/// Compares the release of a compose service (`past`) with what git declares (`new`), apart from
-/// the image. Returns `Values` for a rotation, `Nothing` if they are equal, and else `Other`.
+/// Compares the release of a compose service with what git declares, apart from the image. Returns
+/// `Values` for a rotation, `Nothing` if they are equal, and else `Other`.
 pub fn of(
     scope: RunScope<'_>,
     stacks: &Stacks,
     key: &ServiceKey,
     past: &ServiceRecord,
-    new: &DesiredService,
+    desired: &DesiredService,
 ) -> Difference {
     let Some((stack, service)) = declared(&stacks.list, key) else { return Difference::Other };
     let definition = stack.model().definition(service);
     // The release has two hashes that may stand for git's definition. One allows for another
     // version of compose, and one for containers that were taken over although they differed from
     // git.
-    let is_redefined = stacks.comparable_hash(key, past) != new.definition
-        && past.compared_sha256() != new.definition;
+    let is_redefined = stacks.comparable_hash(key, past) != desired.definition
+        && past.compared_sha256() != desired.definition;
 
     // Collect the repository's files that hold secrets: those under `secrets:`, and the encrypted
     // ones that renew decrypts (`opened`). New content in these is only a new value.
@@ -59,17 +59,19 @@ pub fn of(
     let secret_files = secrets.filter_map(|(_, it)| it["file"].as_str().map(str::to_owned));
     let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
     let secret_files = Vec::from_iter(secret_files.filter_map(|path| inside(&path, scope.top())));
-    let mut changed_files = new.files.iter().filter(|(path, id)| past.files.get(*path) != Some(id));
+    let mut changed_files =
+        desired.files.iter().filter(|(path, id)| past.files.get(*path) != Some(id));
 
-    if past.replicas != new.replicas
+    if past.replicas != desired.replicas
         || changed_files.any(|(path, _)| !secret_files.contains(path))
         || is_redefined && without_values(&past.definition) != without_values(&definition)
     {
         return Difference::Other;
     }
     // The secret env file counts only if the setting is to restart everything when it changes.
-    let has_new_env = new.policy.env_restart == EnvRestart::All && past.env_sha256 != new.env;
-    if is_redefined || has_new_env || past.files != new.files {
+    let has_new_env =
+        desired.policy.env_restart == EnvRestart::All && past.env_sha256 != desired.env;
+    if is_redefined || has_new_env || past.files != desired.files {
         Difference::Values
     } else {
         Difference::Nothing

@@ -39,24 +39,23 @@ pub struct Fallback {
     /// The images that the planner knows by their ids. `stacks` keeps the references, since the
     /// apply step may move those tags back, and containers are then made as compose by hand would
     /// make them.
-    pub pinned: Pinned,
+    pub pinned_images: Pinned,
 }
 
-/// Adds to `pinned` each waiting compose service whose reference names another image than that of
-/// its release. One that is not restored is judged only once the `images` are observed, so that a
-/// closed window costs no request to the engine.
+/// Pins each waiting compose service whose reference names another image than that of its release.
+/// One that is not restored is judged only once the images are observed, so that a closed window
+/// costs no request to the engine.
 pub(super) fn pin_images(
     clients: &Clients<'_>,
     record: &Record,
     waits: &Waits,
     images: Option<&BTreeMap<String, ImageFact>>,
-    pinned: &mut Pinned,
+    pinned_images: &mut Pinned,
 ) -> Result<(), Problem> {
-    pinned.retain(|key, _| waits.get(key).is_some());
+    pinned_images.retain(|key, _| waits.get(key).is_some());
     for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
-        // `past` is the recorded version. Skip it if it cannot be judged yet, or is pinned already.
-        let is_due = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
-        if !is_due || pinned.contains_key(&key) {
+        let can_be_judged = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
+        if !can_be_judged || pinned_images.contains_key(&key) {
             continue;
         }
         let fact = images.and_then(|images| images.get(&past.image));
@@ -69,7 +68,7 @@ pub(super) fn pin_images(
             (None, Err(_)) => false,
         };
         if !is_named {
-            pinned.insert(key, fixed_name(clients, &record.images, past)?);
+            pinned_images.insert(key, fixed_name(clients, &record.images, past)?);
         }
     }
     Ok(())
@@ -86,7 +85,7 @@ impl Fallback {
                     // `Operator` means that renew does not build the image.
                     declared.policy.builder = Builder::Operator;
                 }
-                if let Some(image) = self.pinned.get(&key) {
+                if let Some(image) = self.pinned_images.get(&key) {
                     declared.image.clone_from(image);
                     declared.build = false;
                 }
@@ -95,14 +94,14 @@ impl Fallback {
         self
     }
 
-    /// Replaces the `actions` of waiting compose services by actions that heal or restore the
-    /// current release.
+    /// Replaces the actions of waiting compose services by actions that heal or restore the current
+    /// release.
     ///
     /// The planner takes three inputs: what should run (`Desired`), what the record (the state
-    /// file) says was deployed (`Memory`), and what runs (`Observed`). The `actions` are its first
-    /// plan, made from `git_desired`, `git_memory` and `observation.observed`. This function makes
-    /// a second plan from `healing_desired`, `healing_memory` and `healing_observed`, which it
-    /// prepares for the fallback, and then merges the two plans.
+    /// file) says was deployed (`Memory`), and what runs (`Observed`). Its first plan was made from
+    /// `git_desired`, `git_memory` and `observation.observed`. This function makes a second plan
+    /// from `healing_desired`, `healing_memory` and `healing_observed`, which it prepares for the
+    /// fallback, and then merges the two plans.
     pub fn put_off(
         &self,
         actions: Vec<Action>,
@@ -117,13 +116,13 @@ impl Fallback {
         for project in healing_memory.projects.values_mut() {
             project.topology.retain(|key, _| !is_network(key));
         }
-        // `self.desired` is what the fallback declares. In this copy, a compose service that waits
-        // without being restored ignores drift, so its running containers stay.
+        // In this copy of what the fallback declares, a compose service that waits without being
+        // restored ignores drift, so its running containers stay.
         let mut healing_desired = resting(&self.desired, &self.waits);
-        // `past.elsewhere` is set if the recorded containers were started from a directory that is
-        // not one of renew's, such as `/srv/old-shop` before renew took them over. The planner
-        // refuses to change a project from outside `directories`, as it may be somebody else's. Add
-        // each such directory, so that the release can be healed where it was found.
+        // The recorded containers may have been started from a directory that is not one of
+        // renew's, such as `/srv/old-shop` before renew took them over. The planner refuses to
+        // change a project from outside `directories`, as it may be somebody else's. Add each such
+        // directory, so that the release can be healed where it was found.
         let other_dirs =
             observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
         for dir in other_dirs {

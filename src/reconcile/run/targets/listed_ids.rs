@@ -23,7 +23,7 @@ pub fn id_for(scope: RunScope<'_>, subject: &str) -> String {
     format!("{:.ID_CHARS$}", sha256(&format!("{machine} {}{subject}", json!(created))))
 }
 
-/// Returns true if any of the `stacks` has an ID in this `list`.
+/// Returns true if any of the stacks has an ID in this list.
 pub fn is_listed(stacks: &Stacks, list: IdList, id: &str) -> bool {
     stacks.settings.iter().flat_map(|it| &it.blocks).any(|block| block.lists(list, id))
 }

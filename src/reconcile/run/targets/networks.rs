@@ -28,30 +28,30 @@ impl NetworkFacts {
     ) -> Result<NetworkFacts, Problem> {
         let mut all = Vec::new();
         for (stack, desired) in stacks.list.iter().zip(&desired.stacks) {
-            // `danger` is the refusal, and `real` the declared network's name in the engine.
-            for (danger, real) in find_changed(desired, record) {
+            for (refusal, name_in_engine) in find_changed(desired, record) {
                 // Compare git's definition of the network with a different one in the record (the
                 // state file), where each deployed compose service has its own copy.
-                let declared = stack.model().top("networks", key_of(&danger));
-                let own = record.services().filter(|(key, _)| key.project == danger.project);
+                let declared = stack.model().top("networks", key_of(&refusal));
+                let own = record.services().filter(|(key, _)| key.project == refusal.project);
                 let mut released =
-                    own.map(|(_, past)| &past.definition["networks"][key_of(&danger)]);
+                    own.map(|(_, past)| &past.definition["networks"][key_of(&refusal)]);
                 let old = released.find(|it| it.is_object() && *it != declared);
                 let mut facts =
                     old.map(|old| format!("; it differs in {}", difference(old, declared)));
                 // Find the containers outside this service that are on the existing network.
-                let name = old.and_then(|old| old["name"].as_str()).unwrap_or(real);
+                let name = old.and_then(|old| old["name"].as_str()).unwrap_or(name_in_engine);
                 let mut guests = clients.engine()?.lasting_containers()?;
                 guests.retain(|it| containers.iter().all(|own| own.id != it.id));
                 let guests = stacks_on(name, &guests);
                 if !guests.is_empty() {
                     // Under an unchanged name the old network has to be removed, which the engine
                     // only does once it is empty.
-                    let first = if name == real { ", and has to leave it first" } else { "" };
+                    let first =
+                        if name == name_in_engine { ", and has to leave it first" } else { "" };
                     *facts.get_or_insert_default() +=
                         &format!("; {guests} would be cut off{first}");
                 }
-                all.extend(facts.map(|facts| (danger.description, facts)));
+                all.extend(facts.map(|facts| (refusal.description, facts)));
             }
         }
         Ok(NetworkFacts(all))

@@ -27,12 +27,17 @@ impl Target {
         observation: &mut Observation,
     ) -> Result<(), Problem> {
         // Once in a run, note how far the rollback of each failed compose service has come.
-        if self.released.is_none() {
-            self.released =
-                Some(waits::released(scope, record, &self.stacks, &self.desired, observation)?);
+        if self.releases_after_failure.is_none() {
+            self.releases_after_failure = Some(waits::releases_after_failure(
+                scope,
+                record,
+                &self.stacks,
+                &self.desired,
+                observation,
+            )?);
         }
         for (key, why) in self.waits_for_tools(observation) {
-            self.waiting.add(Waiter::ComposeService(key), why);
+            self.found_waits.add(Waiter::ComposeService(key), why);
         }
         // Both halves of a rename (`db` to `postgres`) wait together. The new name waits while a
         // backup has stopped the old one, and the old name stays for every wait of the new one.
@@ -40,9 +45,9 @@ impl Target {
         for (old, new) in &renames {
             if observation.observed.suspended_by(old) == Some(StopTool::Backup) {
                 let why = Why::Tool(StopTool::Backup, old.service.clone());
-                self.waiting.add(Waiter::ComposeService(new.clone()), why);
+                self.found_waits.add(Waiter::ComposeService(new.clone()), why);
             }
-            self.waiting.pass_on(new, old);
+            self.found_waits.pass_on(new, old);
         }
 
         // Nobody is asked to approve an image that has failed, so hide such images first.
@@ -51,16 +56,16 @@ impl Target {
         let images = &mut observation.observed.images;
         unpulled::keep_released(scope, record, failed.map(|(key, _)| key), images)?;
         let exempt = self.exempt(scope, record, &decision)?;
-        let Target { stacks, desired, question, waiting, .. } = self;
+        let Target { stacks, desired, question, found_waits, .. } = self;
         let at = Versions { scope, stacks, desired, observation, exempt };
-        self.abandoned = abandoned::guard(&at, record, waiting)?;
+        self.abandoned = abandoned::guard(&at, record, found_waits)?;
         if let Some(key) = repaired::own_compose_service(&at) {
-            waiting.add(Waiter::ComposeService(key), Why::Repaired);
+            found_waits.add(Waiter::ComposeService(key), Why::Repaired);
         }
         // Add the waits for approval.
-        question.review(&at, waiting)?;
+        question.review(&at, found_waits)?;
         for (waiter, why) in start_outage::waits(&at)? {
-            waiting.add(waiter, why);
+            found_waits.add(waiter, why);
         }
         // Wherever only a new image waits, show the planner the image of the release.
         let all = self.all_waits(scope, record, Some(observation));
@@ -71,9 +76,9 @@ impl Target {
         for (key, why) in needed::removals(&self.stacks, &self.desired, &decision, observation) {
             // If the removal is half of a rename, the new name waits too, or both would run.
             for (_, new) in renames.iter().filter(|(old, _)| *old == key) {
-                self.waiting.add(Waiter::ComposeService(new.clone()), why.clone());
+                self.found_waits.add(Waiter::ComposeService(new.clone()), why.clone());
             }
-            self.waiting.add(Waiter::ComposeService(key), why);
+            self.found_waits.add(Waiter::ComposeService(key), why);
         }
         Ok(())
     }
@@ -93,17 +98,17 @@ impl Target {
     }
 
     /// The waits that this run has found, together with those that follow from the record (the
-    /// state file). Before anything is `seen`, every compose service with a failed version on
+    /// state file). Before the first observation, every compose service with a failed version on
     /// record waits, since only its image can tell whether git still asks for that version.
     pub(super) fn all_waits(
         &self,
         scope: RunScope<'_>,
         record: &Record,
-        seen: Option<&Observation>,
+        observation: Option<&Observation>,
     ) -> WaitList {
-        let mut all = self.waiting.with(&self.waits_in(scope, record, seen));
-        if let Some(seen) = seen {
-            self.add_dependents_of_failures(&mut all, seen);
+        let mut all = self.found_waits.with(&self.waits_in(scope, record, observation));
+        if let Some(observation) = observation {
+            self.add_dependents_of_failures(&mut all, observation);
         }
         all
     }
@@ -113,16 +118,31 @@ impl Target {
         &self,
         scope: RunScope<'_>,
         record: &Record,
-        seen: Option<&Observation>,
+        observation: Option<&Observation>,
     ) -> WaitList {
-        let images = seen.map(|seen| &seen.observed.images);
-        let released = self.released.clone().unwrap_or_default();
-        waits::from_record(scope, record, &self.stacks, &self.desired, &released, images)
+        let images = observation.map(|observation| &observation.observed.images);
+        let releases_after_failure = self.releases_after_failure.clone().unwrap_or_default();
+        waits::from_record(
+            scope,
+            record,
+            &self.stacks,
+            &self.desired,
+            &releases_after_failure,
+            images,
+        )
     }
 
     /// Which version each compose service is to run, given the waits that are known so far.
-    fn decision_for(&self, scope: RunScope<'_>, record: &Record, seen: &Observation) -> Decision {
-        Decision::before_plan(&self.all_waits(scope, record, Some(seen)), &seen.observed)
+    fn decision_for(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &Observation,
+    ) -> Decision {
+        Decision::before_plan(
+            &self.all_waits(scope, record, Some(observation)),
+            &observation.observed,
+        )
     }
 
     /// The compose services that get no further wait, such as for approval: those that go back to
@@ -143,14 +163,16 @@ impl Target {
     /// Adds waits for the compose services that depend on a failed one and have to keep their image
     /// for that reason. If `migrate` has failed with the new image of the application, `web` must
     /// not start with it either.
-    fn add_dependents_of_failures(&self, waits: &mut WaitList, seen: &Observation) {
-        let decision = Decision::before_plan(waits, &seen.observed);
+    fn add_dependents_of_failures(&self, waits: &mut WaitList, observation: &Observation) {
+        let decision = Decision::before_plan(waits, &observation.observed);
         for (failed, _) in decision.failures() {
-            let Some(old) = seen.record.service(failed) else { continue };
+            let Some(old) = observation.record.service(failed) else { continue };
             // The failed one is a one-shot job that now runs again on its old image. That prepares
             // the data for no new version of any dependent, whichever image the dependent uses.
             let migrates_for_old = old.completed && decision.follows_git(failed);
-            for (key, past) in seen.record.services().filter(|(key, _)| decision.follows_git(key)) {
+            for (key, past) in
+                observation.record.services().filter(|(key, _)| decision.follows_git(key))
+            {
                 let shares_image = past.image_id == old.image_id && past.image == old.image;
                 if !(shares_image || migrates_for_old)
                     || !self.dependencies_of(&key).contains(failed)

@@ -33,8 +33,8 @@ struct Newcomer<'a> {
     definition: &'a Value,
     /// The volumes and host paths that it can write.
     data: Vec<Data>,
-    /// The names of its service: the present one, and that of the folder which it was moved from.
-    homes: Vec<String>,
+    /// The present name of its service, and that of the folder which it was moved from.
+    service_names: Vec<String>,
 }
 
 /// Lists the predecessors of a compose service. If it has a record, that is the only one. For a new
@@ -55,7 +55,10 @@ pub fn find(
         image: stack.model().image(&key.service, definition),
         definition,
         data: writes(stack.model(), definition),
-        homes: moved.map(|from| name_of(&from.folder)).chain([scope.name().to_owned()]).collect(),
+        service_names: moved
+            .map(|from| name_of(&from.folder))
+            .chain([scope.name().to_owned()])
+            .collect(),
     };
 
     // Search the compose services on record, in other services and in this one.
@@ -126,13 +129,14 @@ pub fn data_of(past: &ServiceRecord) -> Vec<Data> {
 
 impl Newcomer<'_> {
     /// Returns true if the newcomer succeeds a compose service that has left a `service`. It does
-    /// if it opens the same data. Within its own service (see `homes`), it is enough to have the
-    /// same name, an image of the same name, or a common claim, such as a published port.
+    /// if it opens the same data. Within its own service, it is enough to have the same name, an
+    /// image of the same name, or a common claim, such as a published port.
     fn succeeds(&self, service: &str, key: &ServiceKey, past: &ServiceRecord) -> bool {
         let takes_place = key.service == self.key.service
             || self.is_like(past)
             || !claims(self.definition).is_disjoint(&claims(&past.definition["service"]));
-        self.opens_data_of(past) || takes_place && self.homes.iter().any(|home| home == service)
+        self.opens_data_of(past)
+            || takes_place && self.service_names.iter().any(|name| name == service)
     }
 
     /// Returns true if the newcomer can write data that `past` could write.

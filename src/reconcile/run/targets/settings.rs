@@ -100,14 +100,14 @@ pub fn unknown_name(name: &str) -> String {
 /// although git no longer does. Returns `None` if there is no such snapshot.
 pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let StackSettings { latest, released } = &record.settings;
-    let declared = (latest != released).then(|| scope.configured.with_settings(latest))?;
-    // `scope.service` has the settings in effect, and `declared` only git's. Name a dropped entry
-    // of `snapshot`, or else the dropped snapshot of all data.
-    let all = (scope.service.snapshots_all_data() && !declared.snapshots_all_data())
-        .then_some("all data");
-    let mut entries = scope.service.snapshot.data.iter().map(String::as_str);
+    let in_git = (latest != released).then(|| scope.configured.with_settings(latest))?;
+    let in_effect = scope.service;
+    // Name a dropped entry of `snapshot`, or else the dropped snapshot of all data.
+    let all =
+        (in_effect.snapshots_all_data() && !in_git.snapshots_all_data()).then_some("all data");
+    let mut entries = in_effect.snapshot.data.iter().map(String::as_str);
     let dropped =
-        entries.find(|entry| !declared.snapshot.data.iter().any(|it| it == entry)).or(all)?;
+        entries.find(|entry| !in_git.snapshot.data.iter().any(|it| it == entry)).or(all)?;
     Some(format!(
         "x-renew no longer asks for a snapshot of {dropped}; this change still takes one, and no data is deleted"
     ))

@@ -35,21 +35,20 @@ pub fn observe(
     if scope.is_preview() {
         return Ok(target.observe(scope, record, &[].into())?);
     }
-    // `round` has the facts that this run shares with the others.
-    let sharing = &scope.cx.clients.round;
+    let round = &scope.cx.clients.round;
     // A fault that the engine has reported so far is covered by the observation that follows.
     scope.cx.clients.fault.store(false, Ordering::SeqCst);
-    let is_shared = sharing.engine_poll().is_some();
+    let is_shared = round.engine_poll().is_some();
     let observation = target.observe(scope, record, &[].into());
-    sharing.end_engine_poll();
+    round.end_engine_poll();
     let observation = observation?;
     // A step has found the shared facts insufficient, for example because it had to start git.
-    if let Some(needed) = sharing.needed() {
+    if let Some(needed) = round.needed() {
         return Err(Halt::Repeat(needed));
     }
     // What is known about the repository comes from another pass (`Shared`), from reading it with a
     // recent answer of the remote (`Local`), or from asking the remote (`Own`).
-    let freshness = sharing.freshness.get();
+    let freshness = round.freshness.get();
     if (is_shared || freshness != Freshness::Own) && !has_work(scope, target, &observation)? {
         if freshness == Freshness::Shared && needs_git(target) {
             return Err(Halt::Repeat(Freshness::Local));
@@ -58,7 +57,7 @@ pub fn observe(
     }
     // The run may change something. Later runs must not use an earlier poll, and this one replaces
     // whatever shared facts it has used.
-    sharing.expect_change();
+    round.expect_change();
     if freshness != Freshness::Own {
         return Err(Halt::Repeat(Freshness::Own));
     }

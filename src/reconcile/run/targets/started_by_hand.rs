@@ -54,7 +54,6 @@ pub fn find(
         if has_failed || is_repaired || target.restores(&key) || record.attempt(&key).is_some() {
             continue;
         }
-        // `pending` has the changes that the last run left undone.
         let is_by_hand = match record.pending.of(&key) {
             // A rollback keeps the container of a failed one-shot job. It has the new version, but
             // no person has started it.
@@ -167,8 +166,7 @@ fn has_crashing_hotfix(
 }
 
 /// Makes the attempt that renew would have stored if it had created the present containers of a
-/// compose service itself. `unmoved` has the files of the working tree that are not yet as the
-/// target commit has them. Returns `None` if there is no container, or no version to describe.
+/// compose service itself. Returns `None` if there is no container, or no version to describe.
 pub fn attempt(
     target: &Target,
     observation: &Observation,

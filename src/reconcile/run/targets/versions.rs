@@ -149,7 +149,7 @@ impl Versions<'_> {
             return false;
         };
         // Compare the best that is known of the new image: the result of its build, the local image
-        // if no pull is due, the digest that the registry reports (`meant`), or its reference.
+        // if no pull is due, the digest that the registry reports, or its reference.
         match (image.build_for(declared), &image.meant) {
             (Some(build), _) => build.image_id.as_ref() != Some(&past.image_id),
             (None, _) if image.local_id.is_some() && !action.pull => !image.is(&past.image_id),
@@ -264,8 +264,8 @@ impl Versions<'_> {
         };
         let reference = &declared.image;
         // The image is named by the key of its build, or by a reference that pins a digest. One
-        // that has yet to be pulled has the registry's digest (`meant`), and a local one its
-        // digests and its id.
+        // that has yet to be pulled has the registry's digest, and a local one its digests and its
+        // id.
         let image = match (fact.build_for(declared), &fact.local_id, &fact.registry) {
             (Some(build), ..) => [build.key.clone()].into(),
             _ if reference.contains('@') => [reference.clone()].into(),
@@ -304,12 +304,12 @@ impl Versions<'_> {
         for ExactTarget { key, sha256, image } in targets {
             // An image has several names, and the ID must not change with a pull. So prefer the
             // digest that the registry reports, which is known before and after, then any digest.
-            let meant =
+            let registry_digest =
                 self.image(key).and_then(|(_, fact)| fact.meant).filter(|it| image.contains(it));
             text += &json!([
                 key,
                 sha256,
-                meant.as_ref().or(image.iter().min_by_key(|it| !it.contains('@')))
+                registry_digest.as_ref().or(image.iter().min_by_key(|it| !it.contains('@')))
             ])
             .to_string();
         }

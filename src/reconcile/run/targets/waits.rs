@@ -26,14 +26,14 @@ use crate::text::sanitize::short_id;
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;
 
-/// Lists the waits that follow from the record. `released` is the result of the function of that
-/// name. Until the `images` are observed, every compose service that might be quarantined waits.
+/// Lists the waits that follow from the record. Until the images are observed, every compose
+/// service that might be quarantined waits.
 pub fn from_record(
     scope: RunScope<'_>,
     record: &Record,
     stacks: &Stacks,
     desired: &Desired,
-    released: &BTreeMap<ServiceKey, Released>,
+    releases_after_failure: &BTreeMap<ServiceKey, Released>,
     images: Option<&BTreeMap<String, ImageFact>>,
 ) -> WaitList {
     let mut waits = WaitList::default();
@@ -44,7 +44,13 @@ pub fn from_record(
     } else if !record.quarantine.is_empty() {
         let mut failed = failed_targets(scope, record, stacks);
         follow_renames(&mut failed, record, desired);
-        let failures = Failures { failed: &failed, desired, images, released, now: scope.now() };
+        let failures = Failures {
+            failed: &failed,
+            desired,
+            images,
+            released: releases_after_failure,
+            now: scope.now(),
+        };
         for (waiter, why) in failures.quarantined().into_values() {
             waits.add(waiter, why);
         }
@@ -112,7 +118,7 @@ fn held(record: &Record, desired: &Desired) -> Vec<ServiceKey> {
 /// release, because git has the same reference and does not build it. For each, it says how git
 /// differs from the release, and how far the rollback has come. The quarantine uses that to let a
 /// new password go ahead while a failed image stays barred.
-pub fn released(
+pub fn releases_after_failure(
     scope: RunScope<'_>,
     record: &Record,
     stacks: &Stacks,
@@ -239,8 +245,8 @@ fn failed_targets(scope: RunScope<'_>, record: &Record, stacks: &Stacks) -> quar
                 // A person has asked for this run after the failure, which skips the back-off.
                 let is_asked_for = scope.cx.clients.urgency.asked_at > Some(entry.since);
                 // So does a cause that this host can check (`checked_locally`), such as a taken
-                // port: the checks before a change block it while that lasts. `until` is the time
-                // of the next try, so a time in the past makes the try due.
+                // port: the checks before a change block it while that lasts. A time in the past
+                // makes the next try due.
                 let is_due = (entry.checked_locally || is_asked_for) && !scope.is_rollback();
                 failed.push(quarantine::QuarantinedTarget {
                     target: ServiceTarget {

@@ -83,8 +83,8 @@ impl WorkCheck {
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
             // A migration may be cut off if its data is restored from a snapshot anyway.
-            let is_at_risk =
-                (is_late || goes_along) && !failure.is_some_and(|it| it.with_data.contains(key));
+            let is_at_risk = (is_late || goes_along)
+                && !failure.is_some_and(|it| it.back_with_data.contains(key));
             // Only a change that is under way is measured: the record has an attempt for it, which
             // has not `ended` in an earlier failure.
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
@@ -136,7 +136,7 @@ impl WorkCheck {
         let elapsed = clients.clock.monotonic() - self.began.0;
         let (mut is_over, mut undecided) = (elapsed >= self.window, BTreeMap::new());
         // Look at the overdue containers again. One that has come up after all is spared, and the
-        // others are still `late`.
+        // others are still late.
         let mut late = Vec::new();
         for container in &self.overdue {
             let seen = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;

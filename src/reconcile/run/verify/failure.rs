@@ -41,9 +41,9 @@ pub struct Failure {
     /// The compose services that go back with them.
     pub companions: BTreeSet<ServiceKey>,
     /// The culprits and companions whose data is restored from a snapshot too.
-    pub with_data: Keys,
+    pub back_with_data: Keys,
     /// The snapshot that was taken before their change.
-    pub data: DataRollback,
+    pub data_rollback: DataRollback,
 }
 
 /// The consequences of the verdicts of a run.
@@ -85,15 +85,19 @@ pub fn find(
         data_rollback::find(scope, plan, record, &change, &tied_to(&blamed, &facts.changed))?;
     let data = data.unwrap_or_default();
     // If nothing speaks against the restore, the users of that data can go back with it.
-    if data.stays.is_none() {
+    if data.why_data_stays.is_none() {
         facts.restorable.clone_from(&data.users);
     }
     // `decide::failure` applies the rules.
     let Ruling { culprits, companions, with_data, skipped_rollbacks, open } = failure::find(&facts);
     failed.retain(|key, _| culprits.contains(key));
-    let data_stays = data.stays.clone();
-    let failure =
-        (!failed.is_empty()).then_some(Failure { culprits: failed, companions, with_data, data });
+    let data_stays = data.why_data_stays.clone();
+    let failure = (!failed.is_empty()).then_some(Failure {
+        culprits: failed,
+        companions,
+        back_with_data: with_data,
+        data_rollback: data,
+    });
     Ok(Consequences { failure, skipped_rollbacks, open, data_stays })
 }
 

@@ -311,7 +311,7 @@ impl UrlCheck {
             match restart::dependent(&launcher, &container, replaced, grace) {
                 Ok(true) => {
                     log::info!(target: STEP_LOG, "{}: restart {name} (local_url or a site is silent)", scope.name());
-                    applied.restarted.insert(key);
+                    applied.restarted_dependents.insert(key);
                 }
                 Ok(false) => {}
                 Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
@@ -342,7 +342,7 @@ fn behind_url(
 /// and got another address.
 pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<String>, Problem> {
     let mut notes = Vec::new();
-    let mut replaced: Vec<&ServiceKey> = applied.addresses.keys().collect();
+    let mut replaced: Vec<&ServiceKey> = applied.old_addresses.keys().collect();
     replaced.retain(|key| {
         running_dependents(plan, applied, key, &plan.observation.containers).count() > 0
     });
@@ -358,7 +358,7 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
             let (name, other) = (&key.service, &dependent.service);
             let starts_first =
                 scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
-            let what = match applied.restarted.contains(&dependent) {
+            let what = match applied.restarted_dependents.contains(&dependent) {
                 true => "was restarted, because local_url or a site was silent",
                 // Under `start_first`, a URL that answers shows that the new address was found.
                 false if starts_first && plan.gate(scope).answered().is_some() => continue,
@@ -395,7 +395,7 @@ fn seems_proxy(plan: &Plan, container: &Container) -> bool {
 fn has_moved(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> Option<bool> {
     let own = containers.iter().filter(|container| container.belongs_to(key));
     let now = own.flat_map(Container::addresses).collect();
-    applied.addresses.get(key).map(|before| !before.is_subset(&now))
+    applied.old_addresses.get(key).map(|before| !before.is_subset(&now))
 }
 
 /// Returns the containers that depend on a replaced compose service or name it as a host, and have

@@ -35,7 +35,7 @@ pub struct BuildJob<'a> {
     pub sources: &'a Sources<'a>,
     pub reference: &'a str,
     /// The outcomes of this run's earlier builds.
-    pub earlier: &'a BTreeMap<String, Result<String, Problem>>,
+    pub earlier_builds: &'a BTreeMap<String, Result<String, Problem>>,
 }
 
 /// The progress of one build.
@@ -172,7 +172,7 @@ impl BuildJob<'_> {
         for (name, own) in self.sources.bases_of(self.reference) {
             // `own` is set if renew builds this base too. `names` are its id and digests.
             let fact = self.fact(own.unwrap_or(name));
-            let names = match (own.and_then(|own| self.earlier.get(own)), failed.get(name)) {
+            let names = match (own.and_then(|own| self.earlier_builds.get(own)), failed.get(name)) {
                 // This run has built the base. If that failed, this build fails too.
                 (Some(built), _) => BTreeSet::from([built.clone()?]),
                 // The builder fetches an image for another processor by itself. The digest that the

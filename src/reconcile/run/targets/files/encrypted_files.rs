@@ -69,10 +69,10 @@ pub(in crate::reconcile::run::targets) fn enter(
     }
 }
 
-/// Returns true if git's `object` is a file of sops. The id of an executable file has the suffix
+/// Returns true if a git object is a file of sops. The id of an executable file has the suffix
 /// `PROGRAM`, which git does not know.
-fn is_encrypted(scope: RunScope<'_>, object: &str) -> bool {
-    let content = scope.cx.git.content_of(object.trim_end_matches(PROGRAM));
+fn is_encrypted(scope: RunScope<'_>, object_id: &str) -> bool {
+    let content = scope.cx.git.content_of(object_id.trim_end_matches(PROGRAM));
     content.is_ok_and(|content| sops_ending(&String::from_utf8_lossy(&content)).is_some())
 }
 

@@ -48,9 +48,8 @@ struct Places {
 impl LackingFiles {
     /// Collects the places to compare for each project whose move is refused. They cover all its
     /// compose services that run from another directory, since one consent lets them all move.
-    /// `top` is the root of the working tree.
     pub(in crate::reconcile::run::targets) fn find(
-        top: &Path,
+        worktree_root: &Path,
         stacks: &Stacks,
         desired: &Desired,
         observation: &Observation,
@@ -76,7 +75,7 @@ impl LackingFiles {
         for danger in found.into_iter().filter(|it| it.kind == DangerKind::ProjectMismatch) {
             let mut places = Places::default();
             for (key, seen) in versions.iter().filter(|(key, _)| key.project == danger.project) {
-                places.add(top, stacks, key, seen, observation);
+                places.add(worktree_root, stacks, key, seen, observation);
             }
             all.push((danger.description, places));
         }
@@ -97,7 +96,7 @@ impl Places {
     /// Adds the places of one compose service, whose containers were `seen` in another directory.
     fn add(
         &mut self,
-        top: &Path,
+        worktree_root: &Path,
         stacks: &Stacks,
         key: &ServiceKey,
         seen: &ServiceRecord,
@@ -108,12 +107,12 @@ impl Places {
         for (target, new) in binds_of(&stack.model().definition(service)) {
             let Some(old) = seen.binds_elsewhere.get(&target) else { continue };
             let new = real(Path::new(&new));
-            if new != Path::new(old) && !is_coming(stack, top, &new) {
+            if new != Path::new(old) && !is_coming(stack, worktree_root, &new) {
                 self.mounts.insert((old.into(), new));
             }
         }
         // `untracked` has the files outside git that compose reads, or would read if they existed.
-        let folder = stack.folder(top);
+        let folder = stack.folder(worktree_root);
         for (new, _) in &stack.resolved.untracked {
             self.env_files.insert((counterpart(new, &folder, other), new.clone()));
         }
@@ -121,7 +120,7 @@ impl Places {
         let given = observation.containers_of(key).flat_map(|container| container.env_files());
         for old in given.map(|file| real(&file)).filter(|file| file.starts_with(other)) {
             let new = counterpart(&old, other, &folder);
-            if !is_coming(stack, top, &new) {
+            if !is_coming(stack, worktree_root, &new) {
                 self.env_files.insert((old, new));
             }
         }
@@ -157,18 +156,18 @@ impl Places {
 }
 
 /// Returns true for a path that the commit brings, and that the working tree does not have yet.
-fn is_coming(stack: &Stack, top: &Path, path: &Path) -> bool {
-    let Some(tracked) = inside(&path.to_string_lossy(), top) else { return false };
+fn is_coming(stack: &Stack, worktree_root: &Path, path: &Path) -> bool {
+    let Some(tracked) = inside(&path.to_string_lossy(), worktree_root) else { return false };
     let is_in_commit = stack.resolved.sources.contains_key(&tracked)
         || stack.resolved.tracked.contains_key(&tracked);
     is_in_commit && !path.exists()
 }
 
-/// The path that has the same position relative to the folder `to` as `path` has relative to
-/// `from`. From `/a/shop` to `/b/shop`, the counterpart of `/a/common.env` is `/b/common.env`.
-fn counterpart(path: &Path, from: &Path, to: &Path) -> PathBuf {
-    let mut base = to.to_path_buf();
-    for common in from.ancestors() {
+/// The path that lies relative to the new folder as this one does to the old folder. From `/a/shop`
+/// to `/b/shop`, the counterpart of `/a/common.env` is `/b/common.env`.
+fn counterpart(path: &Path, old_folder: &Path, new_folder: &Path) -> PathBuf {
+    let mut base = new_folder.to_path_buf();
+    for common in old_folder.ancestors() {
         if let Ok(below) = path.strip_prefix(common) {
             return normal(&base.join(below));
         }

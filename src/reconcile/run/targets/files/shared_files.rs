@@ -65,7 +65,7 @@ pub fn review(
 }
 
 /// Decides why a compose service waits that mounts these `paths` of a failed `file`. If it has
-/// already changed with the failed content, the `record` is set back to an earlier release, so that
+/// already changed with the failed content, the record is set back to an earlier release, so that
 /// the run rolls it back.
 ///
 /// Returns `None` if it has gone back once and failed with the old content too, so that it is

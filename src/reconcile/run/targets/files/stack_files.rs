@@ -47,8 +47,8 @@ use crate::sys::sha256::sha256;
 pub struct KeptFiles {
     /// The older files of each such stack, and which version wins, by [`name_of`].
     pub stacks: BTreeMap<PathBuf, (StackFiles, Winner)>,
-    /// The paths that follow git whatever waits, because the newer version has won.
-    pub following: BTreeSet<String>,
+    /// These paths move whatever waits, because the newer version has won.
+    pub following_git: BTreeSet<String>,
 }
 
 /// The version of a stack's files that the working tree is to have.
@@ -72,7 +72,6 @@ impl KeptFiles {
         if decision.on_release.is_empty() && !target.has_waits() {
             return Ok(kept);
         }
-        // `on_release` has the compose services that keep their last verified version for now.
         let waiting = redeclared(&target.stacks, &target.desired, record, &decision.on_release);
         let choice = Choice { scope, target, decision, unmoved: target.unmoved(scope)?, waiting };
         for stack in target.stacks.list.iter().filter(|stack| choice.concerns(stack)) {
@@ -80,9 +79,9 @@ impl KeptFiles {
             let winner = choice.winner(stack, &files)?;
             // Nothing is forced to move for a service that renew only observes.
             if winner == Winner::Newer && target.desired.changes != Changes::Observed {
-                kept.following.extend(stack.resolved.tracked.keys().cloned());
+                kept.following_git.extend(stack.resolved.tracked.keys().cloned());
                 // The paths that the stacks no longer use follow git too.
-                kept.following.extend(&(&record.paths | &files.paths) - &target.stacks.paths());
+                kept.following_git.extend(&(&record.paths | &files.paths) - &target.stacks.paths());
             }
             kept.stacks.insert(name_of(stack), (files, winner));
         }
@@ -91,15 +90,15 @@ impl KeptFiles {
         kept.follow_shared(target);
         for stack in &target.stacks.list {
             if kept.is_at_target(stack) && target.desired.changes != Changes::Observed {
-                kept.following.extend(new_mounts::of(scope, stack, record, &choice.unmoved));
+                kept.following_git.extend(new_mounts::of(scope, stack, record, &choice.unmoved));
             }
         }
         // No path is forced to follow if another stack keeps it back, the release mounts it, or it
         // has a wait of its own.
         let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
         staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
-        staying.extend(target.waiting.files().cloned());
-        kept.following.retain(|path| !overlaps(&staying, path));
+        staying.extend(target.found_waits.files().cloned());
+        kept.following_git.retain(|path| !overlaps(&staying, path));
         Ok(kept)
     }
 
@@ -118,7 +117,7 @@ impl KeptFiles {
                     && !files.paths.is_disjoint(&needed)
                 {
                     *winner = Winner::Newer;
-                    self.following.extend(stack.resolved.tracked.keys().cloned());
+                    self.following_git.extend(stack.resolved.tracked.keys().cloned());
                 }
             }
         }
@@ -132,11 +131,11 @@ impl KeptFiles {
         })
     }
 
-    /// Corrects the set of files that are `moving` with their compose services: the `following`
-    /// paths move in any case, and the files of a stack whose older version wins do not.
+    /// Corrects the set of files that are `moving` with their compose services: the paths that
+    /// follow git move in any case, and the files of a stack whose older version wins do not.
     pub fn adjust(&self, mut moving: Moving) -> Moving {
         if let Moving::AllBut(staying) = &mut moving {
-            staying.retain(|path| !self.following.contains(path));
+            staying.retain(|path| !self.following_git.contains(path));
         }
         moving.except(self.staying().flat_map(|files| &files.paths))
     }
@@ -152,7 +151,6 @@ struct Choice<'a> {
     scope: RunScope<'a>,
     target: &'a Target,
     decision: &'a Decision,
-    /// The files of the working tree that are not yet as the target commit has them.
     unmoved: Unmoved,
     /// The compose services that stay on their release although git declares something else for
     /// them.
@@ -224,8 +222,8 @@ impl Choice<'_> {
         !self.decision.holds_everything() && files.inactive.iter().any(|it| !held.contains(it))
     }
 
-    /// Returns true if one of the older `files` has moved to the target, and cannot come back
-    /// because another service uses it.
+    /// Returns true if one of the older files has moved to the target, and cannot come back because
+    /// another service uses it.
     fn is_incomplete(&self, files: &StackFiles) -> bool {
         let ownership = self.scope.cx.worktree.ownership();
         let mut moved = files.paths.iter().filter(|path| !self.unmoved.touches(path));

@@ -36,13 +36,13 @@ impl Target {
 /// Writes the ids of mounted images into the models of `stacks` (the output of
 /// `docker compose config`), and returns true if an id has changed.
 ///
-/// `images` has the observed facts for each reference, and is empty before the first observation.
-/// Until then, an image that renew builds counts as the local image of that name.
+/// Before the first observation there are no observed images. Until then, an image that renew
+/// builds counts as the local image of that name.
 pub fn enter(
     scope: RunScope<'_>,
     stacks: &mut Stacks,
     record: &Record,
-    images: &BTreeMap<String, ImageFact>,
+    observed_images: &BTreeMap<String, ImageFact>,
     to_be_pulled: &BTreeSet<String>,
 ) -> Result<bool, Problem> {
     let mut changed = Vec::new();
@@ -53,27 +53,30 @@ pub fn enter(
             // Containers that this run has made keep their ids, wherever a name has moved since.
             // That does not apply in an inner run, such as a rollback.
             let is_made = record.attempt(&key).is_some_and(|it| it.begun_now) && !scope.is_inner();
-            if mounted.is_empty() || is_made && !images.is_empty() {
+            if mounted.is_empty() || is_made && !observed_images.is_empty() {
                 continue;
             }
-            // `sources` knows which images renew builds for this service.
-            let sources = Sources::of(stacks, scope.service);
+            let build_sources = Sources::of(stacks, scope.service);
             let recorded_ids: BTreeMap<&str, &str> =
                 record.service(&key).into_iter().flat_map(ServiceRecord::mounted_images).into_map();
             let mut ids = Map::new();
             for (source, reference) in mounted {
-                let built =
-                    images.get(&reference).filter(|_| sources.get_own(&reference).is_some());
-                // `is_untagged` means that a newer image is here but has not been given the tag
-                // yet, so it has to be looked up by its id.
-                let waiting = images.get(&reference).filter(|image| image.is_untagged);
-                let name = waiting.and_then(|image| image.local_id.as_ref()).unwrap_or(&reference);
+                let own_build = observed_images
+                    .get(&reference)
+                    .filter(|_| build_sources.get_own(&reference).is_some());
+                // A newer image that is here but has not been given the tag yet has to be looked up
+                // by its id.
+                let untagged = observed_images.get(&reference).filter(|image| image.is_untagged);
+                let name = untagged.and_then(|image| image.local_id.as_ref()).unwrap_or(&reference);
                 let id = match to_be_pulled.contains(&reference) {
                     // A dry run cannot know the id. The placeholder makes the mount differ.
                     true => Some("to be pulled".to_owned()),
-                    false => {
-                        wanted(scope.cx.clients, name, built, recorded_ids.get(source).copied())?
-                    }
+                    false => wanted(
+                        scope.cx.clients,
+                        name,
+                        own_build,
+                        recorded_ids.get(source).copied(),
+                    )?,
                 };
                 ids.insert(source.to_owned(), id.into());
             }
@@ -89,24 +92,24 @@ pub fn enter(
     Ok(!changed.is_empty())
 }
 
-/// The id to write into the definition for a mount of `reference`. `built` is set if renew builds
-/// the image, and a build that is still due gives a placeholder. The `recorded` id is kept if the
-/// image is missing now, or shares a manifest with the recorded one.
+/// The id to write into the definition for a mount of `reference`. A build of renew's own that is
+/// still due gives a placeholder. The `recorded` id is kept if the image is missing now, or shares
+/// a manifest with the recorded one.
 fn wanted(
     clients: &Clients<'_>,
     reference: &str,
-    built: Option<&ImageFact>,
+    own_build: Option<&ImageFact>,
     recorded: Option<&str>,
 ) -> Result<Option<String>, Problem> {
-    let present = match (built.and_then(|image| image.build.as_ref()), Reference::parse(reference))
-    {
-        (Some(build), _) => match &build.image_id {
-            Some(id) => Some(id.clone()),
-            None => return Ok(Some(format!("to be built from {}", build.key))),
-        },
-        (None, Ok(reference)) => clients.observed_image(&reference)?.map(|image| image.id.0),
-        (None, Err(_)) => None,
-    };
+    let present =
+        match (own_build.and_then(|image| image.build.as_ref()), Reference::parse(reference)) {
+            (Some(build), _) => match &build.image_id {
+                Some(id) => Some(id.clone()),
+                None => return Ok(Some(format!("to be built from {}", build.key))),
+            },
+            (None, Ok(reference)) => clients.observed_image(&reference)?.map(|image| image.id.0),
+            (None, Err(_)) => None,
+        };
     Ok(match (present, recorded) {
         (Some(present), Some(recorded))
             if present != recorded && !share_a_manifest(clients, [&present, recorded])? =>

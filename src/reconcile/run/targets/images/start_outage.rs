@@ -30,13 +30,15 @@ pub(in crate::reconcile::run::targets) fn waits(
         return Ok(Vec::new());
     }
     let recent = StartOutage::of(&scope.cx.state).filter(|it| it.holds_at(scope.now()));
-    // `first` names the compose service whose failure began the outage.
-    let Some(StartOutage { since, first, .. }) = recent else { return Ok(Vec::new()) };
+    let Some(StartOutage { since, first: first_to_fail, .. }) = recent else {
+        return Ok(Vec::new());
+    };
     if has_ended(scope, since)? {
         return Ok(Vec::new());
     }
     let since = since.format("%Y-%m-%d %H:%M UTC");
-    let why = Why::StartOutage(format!("neither version of {first} could start at {since}"));
+    let why =
+        Why::StartOutage(format!("neither version of {first_to_fail} could start at {since}"));
     Ok(moved.into_iter().map(|waiter| (waiter, why.clone())).collect())
 }
 
@@ -85,11 +87,10 @@ fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Pr
 /// begun or failed.
 fn moved_tag(at: &Versions<'_>, key: ServiceKey, declared: &DesiredService) -> Option<Waiter> {
     let record = &at.observation.record;
-    // `past` is the deployed version. If git has changed the reference, it is no moved tag.
+    // If git has changed the reference, it is no moved tag.
     let past = record.service(&key).filter(|past| past.image == declared.image)?;
     let image = at.observation.observed.image_of(&key, &declared.image)?;
-    // An attempt is the note that a change has begun. `exempt` has the compose services that are
-    // being rolled back.
+    // A change that has begun does not wait, and neither does a rollback.
     let is_exempt = record.attempt(&key).is_some() || at.exempt.contains(&key);
     if is_exempt || !declared.policy.recreate_on.image || past.image_id.is_empty() {
         return None;

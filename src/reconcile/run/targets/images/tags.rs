@@ -34,7 +34,7 @@ pub enum MoveKind {
     Back,
 }
 
-/// Lists the tags that have to move before `actions` are taken, forward or back.
+/// Lists the tags that have to move before the actions are taken, forward or back.
 pub fn moves(
     scope: RunScope<'_>,
     target: &Target,
@@ -42,9 +42,8 @@ pub fn moves(
     actions: &[Action],
 ) -> Result<Vec<TagMove>, Problem> {
     let staying = staying(target, &observation.record);
-    // First the forward moves. `is_untagged` means that the wanted image is here, but does not have
-    // its tag yet. It gets the tag if a container is about to be created from it, or if all users
-    // of the tag have that image already.
+    // First the forward moves. A wanted image that is here without its tag gets the tag if a
+    // container is about to be created from it, or if all users of the tag have that image already.
     let mut moves = Vec::new();
     for (reference, image) in &observation.observed.images {
         if let Some(id) = image.local_id.clone().filter(|_| image.is_untagged)

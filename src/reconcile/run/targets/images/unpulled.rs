@@ -27,8 +27,8 @@ pub fn keep_images(
     for stack in &desired.stacks {
         for (name, declared) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
-            // Only a compose service that was deployed before (`past`), and whose reference has a
-            // local image, has something to keep.
+            // Only a compose service that was deployed before, and whose reference has a local
+            // image, has something to keep.
             if (scope.is_rollback() || unpulled.contains(&declared.image))
                 && let Some(fact) = observed.images.get_mut(&declared.image)
                 && fact.seen_by(&key).registry == Registry::Newer

@@ -16,12 +16,12 @@ pub fn names(resolved: &Resolved) -> impl Iterator<Item = &String> {
     resolved.services.iter().filter(|name| Model::new(&resolved.model).service(name).is_none())
 }
 
-/// Finds how the inactive compose services change from an `older` commit to the target.
-/// `resolve_both` resolves a stack at both commits. If that fails, a change is assumed.
+/// Finds how the inactive compose services change from an `older` commit to the target. If the
+/// stack does not resolve at both, a change is assumed.
 pub fn changes(
     stack: &Stack,
     older: &Resolved,
-    resolve_both: impl Fn(&Stack) -> [Result<Option<Resolved>, Problem>; 2],
+    resolve_at_both_commits: impl Fn(&Stack) -> [Result<Option<Resolved>, Problem>; 2],
 ) -> Result<BTreeSet<InactiveChange>, Problem> {
     let inactive = BTreeSet::from_iter(names(older).chain(names(&stack.resolved)));
     if inactive.is_empty() {
@@ -30,7 +30,7 @@ pub fn changes(
     // Activate all profiles, so that compose prints the inactive compose services too.
     let mut whole = stack.clone();
     whole.spec.profiles = vec!["*".to_owned()];
-    match resolve_both(&whole) {
+    match resolve_at_both_commits(&whole) {
         [Ok(Some(old)), Ok(Some(new))] => {
             let models = [Model::new(&old.model), Model::new(&new.model)];
             Ok(inactive.into_iter().filter_map(|name| change_of(name, models)).collect())

@@ -13,7 +13,6 @@ use crate::stacks::stack::Stack;
 use crate::state::Record;
 
 /// The tracked paths that a stack mounts, and that no container and no other service uses yet.
-/// `unmoved` has the files of the working tree that are not yet as the target commit has them.
 pub fn of(
     scope: RunScope<'_>,
     stack: &Stack,
