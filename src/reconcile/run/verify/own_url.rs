@@ -19,7 +19,7 @@ use crate::clients::tracker::Doing;
 use crate::config::value::choice::UpdateOrder;
 use crate::decide::answers::Phase;
 use crate::decide::needs::DECLARED;
-use crate::decide::plan::{Action, Changes, ServiceKey, Step};
+use crate::decide::plan::{Changes, ServiceKey, Step};
 use crate::decide::proxy_programs;
 use crate::decide::snapshots::databases;
 use crate::docker::engine::{Container, ContainerId, State};
@@ -53,80 +53,36 @@ pub struct UrlCheck {
     /// The changed compose services, which are suspected if the URL stays silent.
     changed: BTreeSet<ServiceKey>,
     /// The dependents that are still to be restarted if the URL stays silent.
-    stale: BTreeMap<ContainerId, Stale>,
-    databases: DatabaseWatch,
-    /// The monotonic time since which the URL is asked.
-    since: Duration,
-    /// How long the URL may stay silent: `verify.timeout`.
-    patience: Duration,
+    stale_dependents: BTreeMap<ContainerId, StaleDependent>,
+    database_watch: DatabaseWatch,
+    /// This time is monotonic.
+    asking_since: Duration,
+    verify_timeout: Duration,
     sites: SiteCheck,
     overtaking: Overtaking,
 }
 
 /// A container that has run since before another that it needs was replaced.
-struct Stale {
+struct StaleDependent {
     container: Container,
-    /// The time of the last such replacement.
-    replaced: Option<DateTime<Utc>>,
-    /// The replaced databases that have kept their addresses.
-    databases: BTreeSet<ServiceKey>,
-    /// True if one that it needs may have another address.
-    has_old_address: bool,
+    last_replacement_at: Option<DateTime<Utc>>,
+    databases_at_same_address: BTreeSet<ServiceKey>,
+    may_have_old_address: bool,
 }
 
 impl UrlCheck {
     /// Prepares to ask, unless nothing has changed or a changed compose service is not good.
     pub fn new(scope: RunScope<'_>, plan: &Plan, record: &Record, applied: &Applied) -> UrlCheck {
-        let mut changed = BTreeSet::new();
-        // A service that is being taken down (`is_leaving`) is not expected to answer.
-        let has_sites =
-            scope.service.host_settings.verifies_sites() || record.pending.sites.is_some();
-        if (scope.service.health.local_url.is_some() || has_sites) && !scope.service.is_leaving() {
-            let comparison = Comparison::new(plan, record);
-            // A change is whatever has created containers, deployed a part of the target or undone
-            // a failed change, also in an earlier run that did not verify it (`unproven`).
-            let acted = applied.tried.iter().filter(|action| {
-                action.makes() || comparison.is_change(action) || plan.undoes(action)
-            });
-            changed.extend(acted.map(Action::key).chain(plan.observation.unproven.iter().cloned()));
-            changed.retain(|key| !plan.observation.is_completed(key));
+        let changed = changes_to_check(scope, plan, record, applied);
+        UrlCheck {
+            stale_dependents: stale_dependents(plan, applied, &changed),
+            database_watch: DatabaseWatch::default(),
+            asking_since: scope.cx.clients.clock.monotonic(),
+            verify_timeout: scope.service.verify.timeout,
+            sites: SiteCheck::new(scope, plan, record, applied, &changed),
+            overtaking: Overtaking::default(),
+            changed,
         }
-        // If a change is not good, a silent URL adds nothing. With `changed` empty, it is not
-        // asked.
-        let is_removed = |key| applied.action(key).is_some_and(|it| it.step == Step::Remove);
-        if !changed.iter().all(|key| applied.is_good(key) || is_removed(key)) {
-            changed.clear();
-        }
-        let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
-        for key in &changed {
-            // After a rollback the dependents may still have the address of the failed container.
-            let may_have_moved =
-                plan.target.restores(key) || has_moved(applied, key, containers) != Some(false);
-            let image = plan.target.effective().service(key).map_or("", |it| &it.image);
-            if !may_have_moved && !databases::is_server(&key.service, image) {
-                continue;
-            }
-            let replaced = plan.observation.containers_of(key).filter_map(|c| c.created).max();
-            for dependent in running_dependents(plan, applied, key, containers) {
-                if !may_have_moved && seems_proxy(plan, dependent) {
-                    continue;
-                }
-                let entry = stale.entry(dependent.id.clone()).or_insert_with(|| Stale {
-                    container: dependent.clone(),
-                    replaced,
-                    databases: BTreeSet::new(),
-                    has_old_address: false,
-                });
-                entry.replaced = entry.replaced.max(replaced);
-                entry.has_old_address |= may_have_moved;
-                entry.databases.extend((!may_have_moved).then(|| key.clone()));
-            }
-        }
-        let since = scope.cx.clients.clock.monotonic();
-        let sites = SiteCheck::new(scope, plan, record, applied, &changed);
-        let patience = scope.service.verify.timeout;
-        let (databases, overtaking) = Default::default();
-        UrlCheck { changed, stale, databases, since, patience, sites, overtaking }
     }
 
     /// Waits for the URL and the sites to answer. The silence of one that did not answer before the
@@ -143,15 +99,15 @@ impl UrlCheck {
         while !self.changed.is_empty() {
             // At most two rounds: a short wait before the dependents are restarted, and then the
             // full one.
-            let has_nothing_to_restart = self.stale.is_empty();
-            let patience = if has_nothing_to_restart {
-                self.patience
+            let has_nothing_to_restart = self.stale_dependents.is_empty();
+            let timeout = if has_nothing_to_restart {
+                self.verify_timeout
             } else {
-                self.patience.min(RESTART_AFTER)
+                self.verify_timeout.min(RESTART_AFTER)
             };
-            let url = plan.gate(scope).own_url(self.since, patience)?;
+            let url = plan.gate(scope).own_url(self.asking_since, timeout)?;
             if !matches!(url, OwnUrl::Silent(_)) {
-                self.await_sites(scope, plan, applied, patience)?;
+                self.await_sites(scope, plan, applied, timeout)?;
             }
             let blamed = match url {
                 OwnUrl::Silent(message) if has_nothing_to_restart => {
@@ -161,12 +117,12 @@ impl UrlCheck {
                 }
                 OwnUrl::Answers | OwnUrl::Unknown if self.sites.is_done() => break,
                 OwnUrl::Answers | OwnUrl::Unknown if has_nothing_to_restart => {
-                    self.sites.conclude(scope, plan, applied, patience)?
+                    self.sites.conclude(scope, plan, applied, timeout)?
                 }
                 OwnUrl::Answers | OwnUrl::Unknown => {
                     // A worker that depends on `web` has no part in the answer of its site.
                     let needed = self.sites.needed(plan);
-                    self.stale.retain(|_, it| needed.contains(&it.container.key()));
+                    self.stale_dependents.retain(|_, it| needed.contains(&it.container.key()));
                     self.restart_stale(scope, plan, applied)?;
                     continue;
                 }
@@ -206,23 +162,23 @@ impl UrlCheck {
         self.overtaking.poll(scope, fix)
     }
 
-    /// Asks the sites until none is left, or `patience` is over.
+    /// Asks the sites until none is left, or the timeout is over.
     fn await_sites(
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
         applied: &mut Applied,
-        patience: Duration,
+        timeout: Duration,
     ) -> Resumable<()> {
         let clients = scope.cx.clients;
         let now = clients.clock.monotonic();
         if !self.sites.is_early(now) {
             self.sites.poll(scope, plan, applied)?;
-            if self.sites.is_overdue(self.since + patience) {
+            if self.sites.is_overdue(self.asking_since + timeout) {
                 return Ok(());
             }
         }
-        let (detail, left) = (self.sites.describe(), patience.checked_sub(now - self.since));
+        let (detail, left) = (self.sites.describe(), timeout.checked_sub(now - self.asking_since));
         clients.show(Doing { detail, left, ..Doing::new(Phase::Verifying, "the sites") });
         Err(poll_again(clients, ASK_EVERY))
     }
@@ -238,12 +194,12 @@ impl UrlCheck {
     ) -> Result<Verdict, Problem> {
         let clients = scope.cx.clients;
         for key in &self.changed {
-            let setting = applied.initial_state.setting(key, self.patience, &scope.cx.state);
+            let setting = applied.initial_state.setting(key, self.verify_timeout, &scope.cx.state);
             if let Some(container) = plan.observation.containers_of(key).next()
-                && let Some(seen) = clients.engine()?.inspect(&container.id)?
-                && let Some(name) = Neighbours::of(clients, &seen, &setting)?.stopped()
+                && let Some(inspected) = clients.engine()?.inspect(&container.id)?
+                && let Some(neighbour) = Neighbours::of(clients, &inspected, &setting)?.stopped()
             {
-                return Ok(Verdict::Undecided(format!("{name} was stopped on purpose")));
+                return Ok(Verdict::Undecided(format!("{neighbour} was stopped on purpose")));
             }
         }
         Ok(Verdict::Bad(Problem::engine(
@@ -262,22 +218,26 @@ impl UrlCheck {
         applied: &Applied,
     ) -> Resumable<()> {
         let clients = scope.cx.clients;
-        let mere_clients = self.stale.values().filter(|it| !it.has_old_address);
-        let databases = BTreeSet::from_iter(mere_clients.flat_map(|it| &it.databases));
-        let mut seen = Vec::new();
+        let mut databases = BTreeSet::new();
+        for dependent in self.stale_dependents.values() {
+            if !dependent.may_have_old_address {
+                databases.extend(&dependent.databases_at_same_address);
+            }
+        }
+        let mut containers = Vec::new();
         for container in databases.iter().flat_map(|key| plan.observation.containers_of(key)) {
             let inspected = clients.engine()?.inspect(&container.id).map_err(Problem::from)?;
             let Some(mut database) = inspected else { continue };
             hide_waived_check(&applied.initial_state.checks, &container.key(), &mut database);
-            seen.push(database);
+            containers.push(database);
         }
-        if seen.is_empty() || self.databases.poll(clients, &seen)? {
+        if containers.is_empty() || self.database_watch.poll(clients, &containers)? {
             return Ok(());
         }
-        if clients.clock.monotonic() - self.since < self.patience.max(DATABASE_TIME) {
+        if clients.clock.monotonic() - self.asking_since < self.verify_timeout.max(DATABASE_TIME) {
             return Err(poll_again(clients, ASK_EVERY));
         }
-        self.stale.retain(|_, it| it.has_old_address);
+        self.stale_dependents.retain(|_, it| it.may_have_old_address);
         Ok(())
     }
 
@@ -290,7 +250,7 @@ impl UrlCheck {
         applied: &mut Applied,
     ) -> Resumable<()> {
         self.await_databases(scope, plan, applied)?;
-        if self.stale.is_empty() {
+        if self.stale_dependents.is_empty() {
             return Ok(());
         }
         let launcher = Launcher {
@@ -300,15 +260,16 @@ impl UrlCheck {
             observation: &plan.observation,
             state: &scope.cx.state,
         };
-        for Stale { container, replaced, .. } in std::mem::take(&mut self.stale).into_values() {
+        for dependent in std::mem::take(&mut self.stale_dependents).into_values() {
+            let StaleDependent { container, last_replacement_at, .. } = dependent;
             let (key, name) = (container.key(), &container.compose_service);
-            let is_allowed = plan.target.desired.service(&key).map(|it| &it.policy.changes);
             let Some((stack, _)) = declared(&plan.target.stacks.list, &key) else { continue };
-            if is_allowed == Some(&Changes::Observed) {
+            let desired = plan.target.desired.service(&key);
+            if desired.is_some_and(|it| it.policy.changes == Changes::Observed) {
                 continue;
             }
             let grace = stack.model().longest_stop(&[name]);
-            match restart::dependent(&launcher, &container, replaced, grace) {
+            match restart::dependent(&launcher, &container, last_replacement_at, grace) {
                 Ok(true) => {
                     log::info!(target: STEP_LOG, "{}: restart {name} (local_url or a site is silent)", scope.name());
                     applied.restarted_dependents.insert(key);
@@ -317,9 +278,80 @@ impl UrlCheck {
                 Err(problem) => log::warn!("{}: cannot restart {name}: {problem}", scope.name()),
             }
         }
-        self.since = scope.cx.clients.clock.monotonic();
+        self.asking_since = scope.cx.clients.clock.monotonic();
         Ok(())
     }
+}
+
+/// The compose services after whose change the URL and the sites are to be asked, if any.
+fn changes_to_check(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    applied: &Applied,
+) -> BTreeSet<ServiceKey> {
+    let has_sites = scope.service.host_settings.verifies_sites() || record.pending.sites.is_some();
+    let has_url_or_sites = scope.service.health.local_url.is_some() || has_sites;
+    // A service that is being taken down is not expected to answer.
+    if !has_url_or_sites || scope.service.is_leaving() {
+        return BTreeSet::new();
+    }
+    // A change is whatever has created containers, deployed a part of the target or undone a failed
+    // change, also in an earlier run that did not verify it.
+    let comparison = Comparison::new(plan, record);
+    let mut changed = plan.observation.unproven.clone();
+    for action in &applied.tried {
+        if action.makes() || comparison.is_change(action) || plan.undoes(action) {
+            changed.insert(action.key());
+        }
+    }
+    changed.retain(|key| !plan.observation.is_completed(key));
+    // If a change is not good, a silent URL adds nothing.
+    for key in &changed {
+        let is_removed = applied.action(key).is_some_and(|it| it.step == Step::Remove);
+        if !applied.is_good(key) && !is_removed {
+            return BTreeSet::new();
+        }
+    }
+    changed
+}
+
+/// Finds the containers that may still call an old address of a `changed` compose service, or hold
+/// a connection to a replaced database.
+fn stale_dependents(
+    plan: &Plan,
+    applied: &Applied,
+    changed: &BTreeSet<ServiceKey>,
+) -> BTreeMap<ContainerId, StaleDependent> {
+    let (containers, mut stale) = (&plan.observation.containers, BTreeMap::new());
+    for key in changed {
+        // After a rollback the dependents may still have the address of the failed container.
+        let may_have_moved =
+            plan.target.restores(key) || has_lost_address(applied, key, containers) != Some(false);
+        let image = plan.target.effective().service(key).map_or("", |it| &it.image);
+        if !may_have_moved && !databases::is_server(&key.service, image) {
+            continue;
+        }
+        let replaced_at = plan.observation.containers_of(key).filter_map(|it| it.created).max();
+        for dependent in running_dependents(plan, applied, key, containers) {
+            if !may_have_moved && seems_proxy(plan, dependent) {
+                continue;
+            }
+            let entry = stale.entry(dependent.id.clone()).or_insert_with(|| StaleDependent {
+                container: dependent.clone(),
+                last_replacement_at: replaced_at,
+                databases_at_same_address: BTreeSet::new(),
+                may_have_old_address: false,
+            });
+            entry.last_replacement_at = entry.last_replacement_at.max(replaced_at);
+            if may_have_moved {
+                entry.may_have_old_address = true;
+            } else {
+                entry.databases_at_same_address.insert(key.clone());
+            }
+        }
+    }
+    stale
 }
 
 /// Selects the `changed` compose services that publish the port of the URL, or that its publisher
@@ -331,10 +363,13 @@ fn behind_url(
 ) -> BTreeSet<ServiceKey> {
     let url = scope.service.health.local_url.as_ref();
     let port = url.and_then(|url| HealthUrl::new(url.as_str()).port());
-    let containers = &plan.observation.containers;
-    let publishers =
-        containers.iter().filter(|it| it.ports.iter().any(|own| Some(own.number) == port));
-    let behind = behind(plan, publishers.map(Container::key));
+    let mut publishers = Vec::new();
+    for container in &plan.observation.containers {
+        if container.ports.iter().any(|published| Some(published.number) == port) {
+            publishers.push(container.key());
+        }
+    }
+    let behind = behind(plan, publishers);
     if behind.is_disjoint(changed) { changed.clone() } else { &behind & changed }
 }
 
@@ -344,7 +379,7 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
     let mut notes = Vec::new();
     let mut replaced: Vec<&ServiceKey> = applied.old_addresses.keys().collect();
     replaced.retain(|key| {
-        running_dependents(plan, applied, key, &plan.observation.containers).count() > 0
+        !running_dependents(plan, applied, key, &plan.observation.containers).is_empty()
     });
     if replaced.is_empty() {
         return Ok(notes);
@@ -352,13 +387,13 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
     // A rollback may have replaced them once more.
     let containers = scope.cx.clients.engine()?.all_compose_containers()?;
     for key in replaced {
-        let has_moved = has_moved(applied, key, &containers) == Some(true);
-        let dependents = running_dependents(plan, applied, key, &containers).map(Container::key);
-        for dependent in dependents.collect::<BTreeSet<_>>() {
-            let (name, other) = (&key.service, &dependent.service);
+        let has_moved = has_lost_address(applied, key, &containers) == Some(true);
+        let dependents = running_dependents(plan, applied, key, &containers);
+        for dependent in BTreeSet::from_iter(dependents.into_iter().map(Container::key)) {
+            let (name, dependent_name) = (&key.service, &dependent.service);
             let starts_first =
                 scope.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
-            let what = match applied.restarted_dependents.contains(&dependent) {
+            let effect = match applied.restarted_dependents.contains(&dependent) {
                 true => "was restarted, because local_url or a site was silent",
                 // Under `start_first`, a URL that answers shows that the new address was found.
                 false if starts_first && plan.gate(scope).answered().is_some() => continue,
@@ -374,7 +409,7 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
                 ),
             };
             let cause = if has_moved { "got another address" } else { "was replaced" };
-            notes.push(format!("{name} {cause}; {other} {what}. {advice}"));
+            notes.push(format!("{name} {cause}; {dependent_name} {effect}. {advice}"));
         }
     }
     Ok(notes)
@@ -392,40 +427,48 @@ fn seems_proxy(plan: &Plan, container: &Container) -> bool {
 }
 
 /// Returns true if an address of a compose service is gone; `None` if the old ones are unknown.
-fn has_moved(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> Option<bool> {
+fn has_lost_address(applied: &Applied, key: &ServiceKey, containers: &[Container]) -> Option<bool> {
+    let old_addresses = applied.old_addresses.get(key)?;
     let own = containers.iter().filter(|container| container.belongs_to(key));
-    let now = own.flat_map(Container::addresses).collect();
-    applied.old_addresses.get(key).map(|before| !before.is_subset(&now))
+    let new_addresses = own.flat_map(Container::addresses).collect();
+    Some(!old_addresses.is_subset(&new_addresses))
 }
 
 /// Returns the containers that depend on a replaced compose service or name it as a host, and have
 /// been running since before the replacement.
 fn running_dependents<'c>(
-    plan: &'c Plan,
-    applied: &'c Applied,
-    key: &'c ServiceKey,
+    plan: &Plan,
+    applied: &Applied,
+    key: &ServiceKey,
     containers: &'c [Container],
-) -> impl Iterator<Item = &'c Container> {
+) -> Vec<&'c Container> {
     // The compose service counts as replaced if this run has created its containers, or has no
     // action for it, since an earlier run has then made the change.
-    let is_new = applied.action(key).is_none_or(Action::makes);
-    let replaced = containers.iter().find(|container| is_new && container.belongs_to(key));
-    let hosts = replaced.map(|it| host_names(&plan.target.stacks, it));
-    let needed = plan.target.graph().dependencies_of(key, DECLARED);
-    containers.iter().filter(move |other| {
-        let Some((replaced, hosts)) = replaced.zip(hosts.as_ref()) else { return false };
+    if applied.action(key).is_some_and(|action| !action.makes()) {
+        return Vec::new();
+    }
+    let Some(replacement) = containers.iter().find(|it| it.belongs_to(key)) else {
+        return Vec::new();
+    };
+    let hosts = host_names(&plan.target.stacks, replacement);
+    let dependencies = plan.target.graph().dependencies_of(key, DECLARED);
+    let mut dependents = Vec::new();
+    for other in containers.iter().filter(|it| !it.belongs_to(key)) {
         let Some((_, definition)) = declared(&plan.target.stacks.list, &other.key()) else {
-            return false;
+            continue;
         };
-        let depends =
+        let runs_since_before = other.state == State::Running
+            && applied.ran_before.contains(&other.id)
+            && other.created <= replacement.created;
+        let depends_on_it =
             other.project == key.project && definition["depends_on"].get(&key.service).is_some();
         // The definition of a database may have the name of its client as a user name. That is no
         // host name, so what the replaced compose service needs itself is left out.
-        let names = hosts.are_in_definition(definition) && !needed.contains(&other.key());
-        other.state == State::Running
-            && !other.belongs_to(key)
-            && applied.ran_before.contains(&other.id)
-            && other.created <= replaced.created
-            && (depends || names)
-    })
+        let names_it_as_host =
+            hosts.are_in_definition(definition) && !dependencies.contains(&other.key());
+        if runs_since_before && (depends_on_it || names_it_as_host) {
+            dependents.push(other);
+        }
+    }
+    dependents
 }

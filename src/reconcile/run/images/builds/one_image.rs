@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::rivals;
 use crate::decide::plan::{Fetch, ImageFact, Registry};
+use crate::docker::engine::ImageId;
 use crate::docker::reference::listed;
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile::images::UnavailableImages;
@@ -34,7 +35,7 @@ pub struct BuildJob<'a> {
     pub plan: &'a Plan,
     pub sources: &'a Sources<'a>,
     pub reference: &'a str,
-    /// The outcomes of this run's earlier builds.
+    /// The image id or the problem of each build that this run has finished, by reference.
     pub earlier_builds: &'a BTreeMap<String, Result<String, Problem>>,
 }
 
@@ -51,9 +52,9 @@ pub enum Phase {
 #[derive(Default)]
 pub struct Bases {
     found: BaseImages,
-    /// The problem of a base image that is not here and cannot be pulled. renew may have misread
-    /// the Dockerfile, so the problem counts only if the builder fails too.
-    missing: Option<Problem>,
+    /// The problem of a base image that is not here. renew may have misread the Dockerfile, so it
+    /// counts only if the builder fails too.
+    pull_problem: Option<Problem>,
 }
 
 impl Phase {
@@ -76,18 +77,14 @@ impl Phase {
             }
             *self = match self {
                 Phase::NotBegun => {
-                    // A build that needs a privilege which its compose service lacks is refused,
-                    // even if another compose service that is allowed uses the same image.
-                    let desired = &job.plan.target.desired;
-                    not_allowed(desired, [source.key.clone()].into_iter()).map_or(Ok(()), Err)?;
-                    // Fail before the build if one of the names cannot be a tag.
-                    job.public_names(source).try_for_each(|name| as_tag(name).map(drop))?;
+                    job.check(source)?;
                     let pulls = Pulls::new(job.base_pulls(), UnavailableImages::new());
                     Phase::Pulling(pulls, ImagesBeforePull::list(cx.clients, service))
                 }
-                Phase::Pulling(pulls, before) => {
-                    let failed = pulls.advance(cx, service.timeouts.pull)?;
-                    Phase::Queued(job.bases(&failed, before, record)?, cx.clients.clock.monotonic())
+                Phase::Pulling(pulls, images_before) => {
+                    let failed_pulls = pulls.advance(cx, service.timeouts.pull)?;
+                    let bases = job.find_bases(&failed_pulls, images_before, record)?;
+                    Phase::Queued(bases, cx.clients.clock.monotonic())
                 }
                 Phase::Queued(bases, since) => {
                     // The builder is a lock, which lets only one build run at a time.
@@ -112,25 +109,43 @@ impl Phase {
                     Phase::Running(std::mem::take(bases), Box::new(build))
                 }
                 Phase::Running(bases, build) => {
-                    return match (build.poll(cx, service), &bases.missing) {
-                        (Err(Halt::Failed(failed)), Some(base)) => Err(base
-                            .clone()
-                            .with_message(format!("{}\n{}", base.message, failed.message))
-                            .into()),
-                        (Err(halt), _) => Err(halt),
-                        (Ok(()), _) => Ok(job.record_result(
-                            source,
-                            std::mem::take(&mut bases.found),
-                            record,
-                        )?),
-                    };
+                    if let Err(halt) = build.poll(cx, service) {
+                        return Err(bases.explain(halt));
+                    }
+                    let base_images = std::mem::take(&mut bases.found);
+                    return Ok(job.record_result(source, base_images, record)?);
                 }
             };
         }
     }
 }
 
+impl Bases {
+    /// Blames a failed build on the base image that could not be pulled, if there is one.
+    fn explain(&self, halt: Halt) -> Halt {
+        if let (Halt::Failed(build_problem), Some(pull_problem)) = (&halt, &self.pull_problem) {
+            let message = format!("{}\n{}", pull_problem.message, build_problem.message);
+            return pull_problem.clone().with_message(message).into();
+        }
+        halt
+    }
+}
+
 impl BuildJob<'_> {
+    /// Fails if the build is not allowed, or one of the image's names cannot be a tag.
+    fn check(&self, source: &Source<'_>) -> Result<(), Problem> {
+        // A build that needs a privilege which its compose service lacks is refused, even if
+        // another compose service that is allowed uses the same image.
+        let desired = &self.plan.target.desired;
+        if let Some(refusal) = not_allowed(desired, [source.key.clone()].into_iter()) {
+            return Err(refusal);
+        }
+        for name in self.public_names(source) {
+            as_tag(name)?;
+        }
+        Ok(())
+    }
+
     fn fact(&self, reference: &str) -> Option<&ImageFact> {
         self.plan.observation.observed.images.get(reference)
     }
@@ -146,11 +161,9 @@ impl BuildJob<'_> {
         let mut jobs = PullJobs::new();
         let Some(Source { key, .. }) = self.sources.get_own(self.reference) else { return jobs };
         let Some(service) = self.plan.target.desired.service(key) else { return jobs };
-        // The filter leaves out the bases that renew builds itself.
-        for (name, _) in
-            self.sources.bases_of(self.reference).into_iter().filter(|it| it.1.is_none())
-        {
-            if let Some(base) = self.plan.observation.observed.image_of(key, name)
+        for (name, built_as) in self.sources.bases_of(self.reference) {
+            if built_as.is_none()
+                && let Some(base) = self.plan.observation.observed.image_of(key, name)
                 && (base.local_id.is_none() || base.is_untagged || base.registry == Registry::Newer)
             {
                 // The platform of a base is the Dockerfile's choice.
@@ -162,23 +175,24 @@ impl BuildJob<'_> {
     }
 
     /// Finds the base images as they are after their pulls and builds, and records the pulls.
-    fn bases(
+    fn find_bases(
         &self,
-        failed: &UnavailableImages,
-        before: &ImagesBeforePull,
+        failed_pulls: &UnavailableImages,
+        images_before: &ImagesBeforePull,
         record: &mut LockedRecord<'_>,
     ) -> Result<Bases, Problem> {
-        let (mut bases, pulled) = (Bases::default(), self.base_pulls());
-        for (name, own) in self.sources.bases_of(self.reference) {
-            // `own` is set if renew builds this base too. `names` are its id and digests.
-            let fact = self.fact(own.unwrap_or(name));
-            let names = match (own.and_then(|own| self.earlier_builds.get(own)), failed.get(name)) {
+        let (mut bases, pull_jobs) = (Bases::default(), self.base_pulls());
+        for (name, built_as) in self.sources.bases_of(self.reference) {
+            let fact = self.fact(built_as.unwrap_or(name));
+            let registry_digest = fact.and_then(|fact| fact.meant.clone());
+            let earlier_build = built_as.and_then(|reference| self.earlier_builds.get(reference));
+            let id_and_digests = match (earlier_build, failed_pulls.get(name)) {
                 // This run has built the base. If that failed, this build fails too.
                 (Some(built), _) => BTreeSet::from([built.clone()?]),
-                // The builder fetches an image for another processor by itself. The digest that the
-                // registry has named (`meant`) stands for it.
+                // The builder fetches an image for another processor by itself, so only the
+                // registry's digest can stand for it.
                 (None, Some(problem)) if problem.cause == Cause::ImagePlatform => {
-                    fact.into_iter().filter_map(|fact| fact.meant.clone()).collect()
+                    BTreeSet::from_iter(registry_digest)
                 }
                 (None, Some(problem)) => {
                     let message =
@@ -186,32 +200,38 @@ impl BuildJob<'_> {
                     let problem = problem.clone().with_message(message);
                     // The failed pull ends the build if the base is known to exist, here or in its
                     // registry, or if the host is at fault. Otherwise the builder gets its chance.
-                    if fact.is_some_and(|it| it.local_id.is_some() || it.meant.is_some())
-                        || problem.cause.owner() == Owner::Host
+                    let is_here = fact.is_some_and(|fact| fact.local_id.is_some());
+                    if is_here || registry_digest.is_some() || problem.cause.owner() == Owner::Host
                     {
                         return Err(problem);
                     }
-                    bases.missing.get_or_insert(problem);
+                    bases.pull_problem.get_or_insert(problem);
                     continue;
                 }
-                // The base has just been pulled.
-                (None, None) if pulled.iter().any(|job| job.reference == *name) => {
-                    let image = record_pull_time(
-                        self.scope,
-                        self.plan,
-                        record,
-                        &PullJob::plain(name),
-                        Fetch::Follow,
-                    )?;
-                    let Some(image) = image else { continue };
-                    before.record_one(&mut record.images, name, image.id.as_str());
-                    image.repo_digests.into_iter().chain([image.id.0]).collect()
+                (None, None) if pull_jobs.iter().any(|job| job.reference == *name) => {
+                    self.record_pulled_base(name, images_before, record)?
                 }
                 (None, None) => fact.map(names_here).unwrap_or_default(),
             };
-            bases.found.extend((!names.is_empty()).then(|| (name.clone(), names)));
+            if !id_and_digests.is_empty() {
+                bases.found.insert(name.clone(), id_and_digests);
+            }
         }
         Ok(bases)
+    }
+
+    /// Records the pull of a base image, and returns its id and digests; none if it is not here.
+    fn record_pulled_base(
+        &self,
+        name: &str,
+        images_before: &ImagesBeforePull,
+        record: &mut LockedRecord<'_>,
+    ) -> Result<BTreeSet<String>, Problem> {
+        let job = PullJob::plain(name);
+        let image = record_pull_time(self.scope, self.plan, record, &job, Fetch::Follow)?;
+        let Some(image) = image else { return Ok(BTreeSet::new()) };
+        images_before.record_one(&mut record.images, name, image.id.as_str());
+        Ok(image.repo_digests.into_iter().chain([image.id.0]).collect())
     }
 
     /// Writes the private names that the build will use into the record. Also tags each of the
@@ -224,14 +244,17 @@ impl BuildJob<'_> {
     ) -> Result<(String, OwnBases), Problem> {
         let RunScope { cx, service, .. } = self.scope;
         let (private, mut own_bases) = (private_name(cx, service, self.reference), OwnBases::new());
-        for (name, own) in self.sources.bases_of(self.reference) {
-            own_bases.extend(own.map(|own| (name.clone(), private_name(cx, service, own))));
+        for (name, built_as) in self.sources.bases_of(self.reference) {
+            if let Some(reference) = built_as {
+                own_bases.insert(name.clone(), private_name(cx, service, reference));
+            }
         }
         record.images.private.extend(own_bases.values().chain([&private]).cloned());
         record.store()?;
-        for (name, private) in &own_bases {
-            let id = bases.get(name).and_then(BTreeSet::first);
-            id.map_or(Ok(()), |id| tag(cx.clients, id, private))?;
+        for (name, private_base_name) in &own_bases {
+            if let Some(id) = bases.get(name).and_then(BTreeSet::first) {
+                tag(cx.clients, id, private_base_name)?;
+            }
         }
         Ok((private, own_bases))
     }
@@ -244,21 +267,14 @@ impl BuildJob<'_> {
         record: &mut LockedRecord<'_>,
     ) -> Result<String, Problem> {
         let (RunScope { cx, service, .. }, name) = (self.scope, &source.key.service);
-        let new = built_id(cx.clients, &private_name(cx, service, self.reference), name)?;
-        // If the build has reproduced the image that the public name has, that image's id is kept,
-        // so that no container is replaced for it.
-        let same = match local_id(cx.clients, self.reference)? {
-            Some(public)
-                if new == public || cx.clients.engine()?.have_same_content(&new, &public)? =>
-            {
-                Some(public)
-            }
-            Some(_) | None => None,
-        };
-        let id = same.as_ref().unwrap_or(&new).as_str();
-        // `pulled` lists the images that renew has pulled or built, and so may prune. An unchanged
-        // image that somebody else has made stays off that list.
-        if same.is_none() || record.images.pulled.contains_key(id) {
+        let new_id = built_id(cx.clients, &private_name(cx, service, self.reference), name)?;
+        // A reproduced image keeps its id, so that no container is replaced for it.
+        let reproduced_id = self.reproduced_image(&new_id)?;
+        let is_unchanged = reproduced_id.is_some();
+        let id = reproduced_id.as_ref().unwrap_or(&new_id).as_str();
+        // renew may prune the images that it records as pulled or built. So an unchanged image that
+        // somebody else has made stays off that list.
+        if !is_unchanged || record.images.pulled.contains_key(id) {
             let names = self.public_names(source);
             record.images.pulled.entry(id.to_owned()).or_default().extend(names.filter_map(listed));
         }
@@ -268,11 +284,21 @@ impl BuildJob<'_> {
             ..source.recipe.built(id.to_owned(), bases, self.scope.now())
         };
         record.images.record_build(self.reference, built);
-        if same.is_some() {
+        if is_unchanged {
             log::info!("{}: the image of {name} is the same as before", service.name);
             // The commit may have added `build.tags`, which the unchanged image has to get.
             name_publicly(cx.clients, &record.images, self.reference, id)?;
         }
-        record.store().map(|()| id.to_owned())
+        record.store()?;
+        Ok(id.to_owned())
+    }
+
+    /// The image that has the public name, if the new image has the same content.
+    fn reproduced_image(&self, new_id: &ImageId) -> Result<Option<ImageId>, Problem> {
+        let clients = self.scope.cx.clients;
+        let Some(public_id) = local_id(clients, self.reference)? else { return Ok(None) };
+        let is_same =
+            *new_id == public_id || clients.engine()?.have_same_content(new_id, &public_id)?;
+        Ok(is_same.then_some(public_id))
     }
 }
