@@ -171,7 +171,7 @@ impl ObservedTarget {
         // containers, whose values are therefore unknown.
         let gets_other_values = |action: &Action| {
             let key = action.key();
-            let old_hash = observation.record.service(&key).map(|past| &past.env_sha256);
+            let old_hash = observation.record.service(&key).map(|recorded| &recorded.env_sha256);
             let is_rotated = old_hash != target.desired.service(&key).map(|new| &new.env);
             action.makes()
                 && target.follows_git(&key)

@@ -184,13 +184,15 @@ impl Ports<'_> {
             definition
         };
         desired.services().filter(|(key, _)| key.project == project).all(|(key, wanted)| {
-            let Some((past, (stack, new))) = record.service(&key).zip(declared(&stacks.list, &key))
+            let Some((recorded, (stack, new))) =
+                record.service(&key).zip(declared(&stacks.list, &key))
             else {
                 return false;
             };
-            (wanted.replicas == 0 || past.image_id == self.image_id(&key, wanted))
-                && past.files == wanted.files
-                && unlabelled(past.definition.clone()) == unlabelled(stack.model().definition(new))
+            (wanted.replicas == 0 || recorded.image_id == self.image_id(&key, wanted))
+                && recorded.files == wanted.files
+                && unlabelled(recorded.definition.clone())
+                    == unlabelled(stack.model().definition(new))
         })
     }
 
@@ -210,10 +212,10 @@ impl Ports<'_> {
     ) -> Result<Version, Problem> {
         let Some(wanted) = self.target.effective().service(key) else { return Ok(Version::Same) };
         let image_id = self.image_id(key, wanted);
-        let is_wanted = |past: &&ServiceRecord| {
-            past.image_id == image_id
-                && past.definition_sha256 == wanted.definition
-                && past.files == wanted.files
+        let is_wanted = |recorded: &&ServiceRecord| {
+            recorded.image_id == image_id
+                && recorded.definition_sha256 == wanted.definition
+                && recorded.files == wanted.files
         };
         if is_wanted(&release) {
             return Ok(Version::Same);
@@ -222,7 +224,7 @@ impl Ports<'_> {
         // ports that it did not have then.
         let kept = releases::load(&self.scope.cx.state, self.scope.name());
         let earlier = kept.iter().filter_map(|release| release.service(key)).rfind(is_wanted);
-        if let Some(had) = earlier.and_then(|past| past.listened.as_ref()) {
+        if let Some(had) = earlier.and_then(|recorded| recorded.listened.as_ref()) {
             return Ok(Version::Earlier(had.all()));
         }
         // A new version may give up the ports that its image no longer lists under `EXPOSE`.

@@ -50,8 +50,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
 fn runs_within(scope: RunScope<'_>, service: &str, parent: &Container) -> Result<bool, Problem> {
     let parent = Parent::Container(parent.name.clone());
     // The record (the service's state file) has each compose service as it was deployed.
-    for (key, past) in scope.cx.state.record(service)?.services() {
-        if ties(&past.definition["service"])
+    for (key, recorded) in scope.cx.state.record(service)?.services() {
+        if ties(&recorded.definition["service"])
             .iter()
             .any(|it| it.shared.is_namespace() && it.parent == parent)
         {

@@ -230,9 +230,9 @@ fn turn_of(
 /// Returns true if git declares a compose service as its release has it, apart from a pulled image.
 fn gets_only_image(scope: RunScope<'_>, plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
     let Target { stacks, desired, .. } = &plan.target;
-    record.service(key).zip(desired.service(key)).is_some_and(|(past, new)| {
+    record.service(key).zip(desired.service(key)).is_some_and(|(recorded, new)| {
         let image = plan.observation.observed.images.get(&new.image);
         image.is_none_or(|image| image.build.is_none())
-            && difference::of(scope, stacks, key, past, new) == Difference::Nothing
+            && difference::of(scope, stacks, key, recorded, new) == Difference::Nothing
     })
 }

@@ -140,9 +140,9 @@ fn is_put_off(actions: &[Action]) -> bool {
 
 /// Puts the old release back into the record, so that the run heals its containers.
 fn bring_back(record: &mut Record, succession: &Succession) {
-    for (project, past) in &succession.projects {
+    for (project, old_project) in &succession.projects {
         let recorded = &mut record.projects.entry(project.clone()).or_default().services;
-        for (name, service) in &past.services {
+        for (name, service) in &old_project.services {
             recorded.entry(name.clone()).or_insert_with(|| service.clone());
         }
     }

@@ -216,7 +216,7 @@ impl RestorePlan {
         for action in
             actions.iter_mut().filter(|it| self.removed.contains(&it.key()) && !it.makes())
         {
-            if record.service(&action.key()).is_some_and(|past| !past.completed) {
+            if record.service(&action.key()).is_some_and(|recorded| !recorded.completed) {
                 (action.step, action.reason) = (Step::Recreate, Reason::Dependent);
             }
         }
@@ -274,18 +274,18 @@ impl RestorePlan {
         // old image, and the usual checks of ports, networks and paths.
         let mut actions = self.actions(plan, record);
         for action in actions.iter().filter(|it| it.makes() && self.removed.contains(&it.key())) {
-            let (name, Some(past)) = (&action.compose_service, record.service(&action.key()))
+            let (name, Some(recorded)) = (&action.compose_service, record.service(&action.key()))
             else {
                 continue;
             };
-            if !past.is_known() {
+            if !recorded.is_known() {
                 return refuse(
                     format!("it is unknown how {name} was made"),
                     "restore the folder by hand",
                 );
             }
             let will_come = action.pull && scope.is_preview();
-            if !will_come && !is_here(scope.cx.clients, &past.image_id)? {
+            if !will_come && !is_here(scope.cx.clients, &recorded.image_id)? {
                 let message = format!("the old image of {name} is no longer on this host");
                 let problem = Problem::engine(Cause::RollbackImpossible, message, "load it again");
                 return Ok(Some(problem));

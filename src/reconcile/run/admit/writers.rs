@@ -343,14 +343,14 @@ impl Search<'_> {
         // engine does not list it, and get a new one in this very run.
         let Plan { target, observation, .. } = self.plan;
         for writer in self.actions.iter().filter(|action| action.makes()).map(Action::key) {
-            let past = observation.record.service(&writer).filter(|_| writer != *taker);
+            let recorded = observation.record.service(&writer).filter(|_| writer != *taker);
             let keeps_taken_data = |theirs: &Data| {
                 data.iter().any(|place| place.overlaps(theirs))
                     && has_data(&target.effective_stacks().list, &writer, theirs)
                     && self.has_taken_over(&writer, theirs, taker, data)
             };
             if let Some(data) =
-                past.into_iter().flat_map(writers::written_in).find(keeps_taken_data)
+                recorded.into_iter().flat_map(writers::written_in).find(keeps_taken_data)
             {
                 let owner = Some(self.scope.name().to_owned());
                 waits.push(Wait { taker: taker.clone(), writer, data, owner, kind });
@@ -427,11 +427,11 @@ impl Search<'_> {
                 true => self.plan.observation.record.clone(),
                 false => cx.state.record(&name)?,
             };
-            let past = record.service(&key).or(record.orphan(&key));
-            if past.is_some_and(|past| past.completed) && is_over {
+            let recorded = record.service(&key).or(record.orphan(&key));
+            if recorded.is_some_and(|recorded| recorded.completed) && is_over {
                 return Ok(None);
             }
-            if past.is_some() || record.attempt(&key).is_some() {
+            if recorded.is_some() || record.attempt(&key).is_some() {
                 if cx.config.here().any(|service| service.name.as_str() == name) {
                     return Ok(Some(Some(name)));
                 }

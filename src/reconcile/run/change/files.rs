@@ -210,7 +210,7 @@ fn move_stacks_back(
             was_in_tree
                 || record
                     .service(&declaration.key)
-                    .is_some_and(|past| past.image == declaration.image)
+                    .is_some_and(|recorded| recorded.image == declaration.image)
         });
         // All `paths` should still differ from the target. One that does not has moved too early.
         let has_moved_early = paths.iter().any(|path| !unmoved.touches(path));
@@ -245,8 +245,9 @@ fn repair_waiting(
 ) -> Result<(), Problem> {
     for container in &observed.containers {
         let Some(torn) = observed.torn.get(&container.id) else { continue };
-        let Some(past) = record.service(&container.key()) else { continue };
-        let (commit, paths) = (past.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
+        let Some(recorded) = record.service(&container.key()) else { continue };
+        let (commit, paths) =
+            (recorded.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
         if !commit.is_empty() && !paths.is_empty() && !scope.service.is_observed() {
             restore_from(scope, commit, &paths)?;
         }

@@ -173,10 +173,10 @@ fn to_stop(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Keys, Pr
     }
     for (path, writers) in &target.git_wins {
         let mut is_replaced = moves(path) && target.unmoved(scope)?.0.contains(path);
-        for past in
+        for recorded in
             writers.iter().filter(|it| target.restores(it)).filter_map(|it| record.service(it))
         {
-            let commit = past.files_commit(&record.commit);
+            let commit = recorded.files_commit(&record.commit);
             let changes = written_files::differences(scope, commit, &[path.clone()].into())?;
             is_replaced |= changes.iter().any(|it| it.written != Some(Written::Kept));
         }

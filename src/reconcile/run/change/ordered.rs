@@ -231,8 +231,8 @@ fn restored_projects(
     let mut restored = earlier.clone();
     // The networks are as they are now, until a run recreates them.
     keep_networks(&mut restored, current);
-    for (project, past) in &mut restored {
-        for (name, service) in &mut past.services {
+    for (project, old_project) in &mut restored {
+        for (name, service) in &mut old_project.services {
             let now = current.get(project).and_then(|now| now.services.get(name));
             // An entry that an older renew wrote may have gaps. They are filled from a complete
             // (`whole`) present entry, so that the two can be compared.

@@ -158,7 +158,8 @@ pub fn after_error(scope: RunScope<'_>, plan: &Plan, record: &Record) {
 /// none.
 fn start_exited(scope: RunScope<'_>, plan: &Plan, record: &Record, keys: &Keys) -> bool {
     // A one-shot that has completed is not run again.
-    let lasting = keys.iter().filter(|key| record.service(key).is_some_and(|past| !past.completed));
+    let lasting =
+        keys.iter().filter(|key| record.service(key).is_some_and(|recorded| !recorded.completed));
     let own = lasting.flat_map(|key| plan.observation.containers_of(key));
     let mut down: Vec<_> =
         own.filter(|it| it.state == State::Exited && is_of_release(record, it)).collect();

@@ -251,7 +251,7 @@ impl Ending<'_> {
             return if differs { Position::waits(WaitsFor::Mode) } else { Position::Matches };
         }
         // `unlike` marks containers that renew has taken over and that no known commit declares.
-        let is_unlike = self.record.service(&key).is_some_and(|past| past.unlike.is_some());
+        let is_unlike = self.record.service(&key).is_some_and(|recorded| recorded.unlike.is_some());
         match self.hindrance(action) {
             None if is_unlike || self.left_network(&key).is_some() => {
                 Position::waits(WaitsFor::Accept)
@@ -309,14 +309,16 @@ impl Ending<'_> {
     fn differs(&self, action: &Action) -> bool {
         let (key, Plan { target, observation, .. }) = (action.key(), self.plan);
         // If git or the release lacks the compose service, it is being added or removed.
-        let Some((declared, past)) = target.desired.service(&key).zip(self.record.service(&key))
+        let Some((declared, recorded)) =
+            target.desired.service(&key).zip(self.record.service(&key))
         else {
             return true;
         };
         // The secret env file has other content than the containers were made with. Below, that
         // does not count for a one-shot that has `completed`.
-        let is_rotated =
-            declared.env.is_some() && past.env_sha256.is_some() && declared.env != past.env_sha256;
+        let is_rotated = declared.env.is_some()
+            && recorded.env_sha256.is_some()
+            && declared.env != recorded.env_sha256;
         let build =
             observation.observed.images.get(&declared.image).and_then(|it| it.build.as_ref());
         // renew builds the image, and its sources have changed, not only its base images.
@@ -328,13 +330,13 @@ impl Ending<'_> {
         // An attempt is a change that has begun and is not known to be good. It counts if it brings
         // other mounted files, or if its containers exist and have another declaration.
         let is_begun = self.record.attempt(&key).is_some_and(|it| {
-            let has_other_files = it.goal.files != past.files;
+            let has_other_files = it.goal.files != recorded.files;
             // `renew retry` makes an attempt of the last failed version, however many releases have
             // come since. So its declaration may differ from the release although git's does not.
             if it.is_reopened() {
                 return has_taken_effect && has_other_files;
             }
-            has_other_files || has_taken_effect && it.goal.declared() != past.declared()
+            has_other_files || has_taken_effect && it.goal.declared() != recorded.declared()
         });
         // A refusal that no pending change from git explains is about the stack as a whole, as for
         // a changed network that nothing uses.
@@ -343,7 +345,7 @@ impl Ending<'_> {
         // Somebody else has created a container from a definition that is not git's.
         let is_foreign = self.applied.action(&key).is_none()
             && observation.facts_of(&key).any(|it| it.definition == Definition::Foreign);
-        is_rotated && !past.completed
+        is_rotated && !recorded.completed
             || is_rebuilt
             || is_begun
             || is_refused

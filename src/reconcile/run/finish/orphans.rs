@@ -95,10 +95,14 @@ pub fn forget_former(
             .effective()
             .service(&key)
             .is_some_and(|it| it.policy.changes != Changes::Observed);
-        if let Some(past) = new.service(&key).filter(|_| is_managed) {
+        if let Some(recorded) = new.service(&key).filter(|_| is_managed) {
             // renew takes the restart policy away from an orphan that it stops. If somebody else
             // has started the container since, it still lacks that policy.
-            restore_policy(scope.cx.clients.engine()?, &container.id, &past.definition["service"])?;
+            restore_policy(
+                scope.cx.clients.engine()?,
+                &container.id,
+                &recorded.definition["service"],
+            )?;
             stopped_orphans::forget(state, &container.id.0)?;
         }
     }

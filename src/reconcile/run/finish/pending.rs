@@ -190,7 +190,7 @@ fn left_by_rollback(plan: &Plan, key: &ServiceKey) -> BTreeSet<String> {
         // The change was pending before: keep the listed containers that still exist.
         Some(earlier) => &present & &earlier.left_by_rollback,
         // A finished one-shot whose change begins to wait, as in the example.
-        None if record.service(key).is_some_and(|past| past.completed) => present,
+        None if record.service(key).is_some_and(|recorded| recorded.completed) => present,
         None => BTreeSet::new(),
     }
 }
@@ -214,11 +214,15 @@ pub fn warning(
         // Name the most telling difference. A change has the working tree's declaration only if
         // that is not the release's.
         would_start.extend(match (in_tree, plan.observation.record.service(key)) {
-            (Some(new), past) if past.is_none_or(|past| past.image != new.image) => {
+            (Some(new), recorded)
+                if recorded.is_none_or(|recorded| recorded.image != new.image) =>
+            {
                 Some(format!("{name} as {}", new.image))
             }
-            (_, Some(past)) if *has_new_image && gets_other_image(scope, plan, key, past)? => {
-                Some(format!("{name} with the new image of {}", past.image))
+            (_, Some(recorded))
+                if *has_new_image && gets_other_image(scope, plan, key, recorded)? =>
+            {
+                Some(format!("{name} with the new image of {}", recorded.image))
             }
             (Some(_), _) => Some(format!("{name} with its new settings")),
             (None, _) => moved_mount.map(|path| format!("{name} with the new {path}")),
@@ -290,10 +294,10 @@ fn has_moved(stack: &Stack, older: &StackFiles, unmoved: &Unmoved) -> bool {
 
 /// Returns true if compose files declare a compose service just as the release has it.
 fn is_release(declared: &Declaration, record: &Record) -> bool {
-    record.service(&declared.key).is_some_and(|past| {
-        past.image == declared.image
-            && past.replicas == declared.replicas
-            && past.compared_sha256() == sha256(&declared.definition.to_string())
+    record.service(&declared.key).is_some_and(|recorded| {
+        recorded.image == declared.image
+            && recorded.replicas == declared.replicas
+            && recorded.compared_sha256() == sha256(&declared.definition.to_string())
     })
 }
 
@@ -302,10 +306,10 @@ fn is_release(declared: &Declaration, record: &Record) -> bool {
 pub fn has_new_image(plan: &Plan, key: &ServiceKey) -> bool {
     let Some(declared) = plan.target.desired.service(key) else { return false };
     let Some(image) = plan.observation.observed.images.get(&declared.image) else { return false };
-    let past = plan.observation.record.service(key);
+    let recorded = plan.observation.record.service(key);
     // A compose service that the release lacks always counts. One without a recorded image id has
     // nothing to compare the local image with.
-    past.is_none_or(|past| !past.image_id.is_empty() && !image.is(&past.image_id))
+    recorded.is_none_or(|recorded| !recorded.image_id.is_empty() && !image.is(&recorded.image_id))
         || image.registry == Registry::Newer
         || image.awaits_build(declared)
 }
@@ -319,8 +323,8 @@ pub fn changed_mounts<'p>(
     key: &ServiceKey,
 ) -> Vec<&'p String> {
     let versions = plan.observation.record.service(key).zip(plan.target.desired.service(key));
-    let Some((past, declared)) = versions else { return Vec::new() };
-    let changed = declared.files.iter().filter(|(path, id)| match past.files.get(*path) {
+    let Some((recorded, declared)) = versions else { return Vec::new() };
+    let changed = declared.files.iter().filter(|(path, id)| match recorded.files.get(*path) {
         Some(old) => old != *id,
         None => overlaps(&scope.cx.worktree.choice.formerly_tracked.paths, path),
     });
@@ -334,13 +338,13 @@ fn gets_other_image(
     scope: RunScope<'_>,
     plan: &Plan,
     key: &ServiceKey,
-    past: &ServiceRecord,
+    recorded: &ServiceRecord,
 ) -> Result<bool, Problem> {
     let Some((stack, service)) = declared(&plan.target.stacks.list, key) else { return Ok(false) };
-    if stack.model().image(&key.service, service) != past.image {
+    if stack.model().image(&key.service, service) != recorded.image {
         return Ok(false);
     }
-    let tagged = scope.cx.clients.observed_image(&parse(&past.image)?)?;
+    let tagged = scope.cx.clients.observed_image(&parse(&recorded.image)?)?;
     Ok(stack.model().fetches_at_start(service)
-        || tagged.is_none_or(|image| image.id.0 != past.image_id))
+        || tagged.is_none_or(|image| image.id.0 != recorded.image_id))
 }

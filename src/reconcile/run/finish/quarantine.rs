@@ -55,7 +55,7 @@ pub fn carry_over(decision: &Decision, old: &Record, new: &mut Record) {
     // If a failure holds anything back, find the compose services that have a new version even so.
     let mut changed = Vec::new();
     for (key, now) in new.services() {
-        if !failed.is_empty() && old.service(&key).is_none_or(|past| !past.runs_as(now)) {
+        if !failed.is_empty() && old.service(&key).is_none_or(|recorded| !recorded.runs_as(now)) {
             changed.push((key, now.clone()));
         }
     }

@@ -125,8 +125,8 @@ fn joined<'p>(plan: &'p Plan, old: &Record, new: &Record) -> Vec<(&'p Action, St
             continue;
         }
         let images = new.service(key).zip(target.as_ref().and_then(|it| it.image.as_ref()));
-        let step = images.filter(|(past, image)| past.image != **image);
-        let step = step.map(|(past, image)| format!(" ({} -> {image})", past.image));
+        let step = images.filter(|(recorded, image)| recorded.image != **image);
+        let step = step.map(|(recorded, image)| format!(" ({} -> {image})", recorded.image));
         let action = plan.actions.iter().find(|action| action.belongs_to(key));
         parts.extend(action.map(|action| (action, step.unwrap_or_default())));
     }

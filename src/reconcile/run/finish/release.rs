@@ -312,14 +312,14 @@ fn number_release(
 /// content behind a number never changes.
 fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
     new.services().any(|(key, now)| {
-        old.service(&key).is_some_and(|past| {
+        old.service(&key).is_some_and(|recorded| {
             // Another version of compose may print the same definition differently.
-            let is_redefined = past.definition_sha256 != now.definition_sha256
-                && past.compose_version == now.compose_version;
-            let both_exist = !past.image_id.is_empty() && !now.image_id.is_empty();
+            let is_redefined = recorded.definition_sha256 != now.definition_sha256
+                && recorded.compose_version == now.compose_version;
+            let both_exist = !recorded.image_id.is_empty() && !now.image_id.is_empty();
             both_exist
-                && past.containers != now.containers
-                && (past.image_id != now.image_id || is_redefined)
+                && recorded.containers != now.containers
+                && (recorded.image_id != now.image_id || is_redefined)
         })
     })
 }

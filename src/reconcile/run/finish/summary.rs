@@ -73,15 +73,16 @@ pub fn changed_by_hand(observation: &Observation) -> BTreeSet<ServiceKey> {
     let Observation { record, containers, observed, .. } = observation;
     let is_by_hand = |container: &&Container| {
         let key = container.key();
-        let Some(past) = record.service(&key) else { return false };
+        let Some(recorded) = record.service(&key) else { return false };
         let is_foreign =
             |it: &ContainerFact| it.id == container.id.0 && it.definition == Definition::Foreign;
-        let has_other_image = container.image_id.0 != past.image_id
-            && !is_same_name(&container.image_ref, &past.image);
-        !past.containers.contains(&container.id.0)
+        let has_other_image = container.image_id.0 != recorded.image_id
+            && !is_same_name(&container.image_ref, &recorded.image);
+        !recorded.containers.contains(&container.id.0)
             && record.attempt(&key).is_none()
             && record.last_quarantine(&key).is_none_or(|it| {
-                it.target.image_id != container.image_id.0 || it.target.image_id == past.image_id
+                it.target.image_id != container.image_id.0
+                    || it.target.image_id == recorded.image_id
             })
             && (has_other_image || observed.containers.iter().any(is_foreign))
     };

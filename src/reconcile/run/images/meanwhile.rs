@@ -99,12 +99,13 @@ fn down(scope: RunScope<'_>, record: &Record) -> Result<Down, Problem> {
         containers.extend(scope.cx.clients.engine()?.containers(project)?);
     }
     let mut down = Down::new();
-    for (key, past) in record.services().filter(|(_, past)| !past.completed) {
+    for (key, recorded) in record.services().filter(|(_, recorded)| !recorded.completed) {
         let own = containers.iter().filter(is_at_work).filter(|it| it.belongs_to(&key));
         // `went_back` means that the last change failed and is rolled back. If it failed on
         // probation, its containers may still run, so only those with the release's image count.
-        let count = own.filter(|it| !record.went_back || it.image_id.0 == past.image_id).count();
-        if let lacking @ 1.. = (past.replicas as usize).saturating_sub(count) {
+        let count =
+            own.filter(|it| !record.went_back || it.image_id.0 == recorded.image_id).count();
+        if let lacking @ 1.. = (recorded.replicas as usize).saturating_sub(count) {
             down.insert(key, lacking);
         }
     }

@@ -33,10 +33,11 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, record: &Record, actions: &[Actio
     // Only an action that creates containers of a new version matters. Its old image is lost if no
     // registry has it, and this host has neither it nor an equal one.
     for action in actions.iter().filter(|action| action.makes() && comparison.is_change(action)) {
-        if let Some(past) = record.service(&action.key()).filter(|past| !past.image_id.is_empty())
-            && record.images.pullable(past).is_none()
-            && equal_image(plan, &past.image_id).is_none()
-            && matches!(is_here(scope.cx.clients, &past.image_id), Ok(false))
+        if let Some(recorded) =
+            record.service(&action.key()).filter(|recorded| !recorded.image_id.is_empty())
+            && record.images.pullable(recorded).is_none()
+            && equal_image(plan, &recorded.image_id).is_none()
+            && matches!(is_here(scope.cx.clients, &recorded.image_id), Ok(false))
         {
             notes.push(format!(
                 "{} has no way back, and cannot be rolled back if this change fails: its old image \

@@ -85,10 +85,10 @@ fn has_update(plan: &Plan, action: &Action) -> bool {
 fn has_other_change(plan: &Plan, action: &Action) -> bool {
     let (key, Plan { target, observation, .. }) = (action.key(), plan);
     let both = target.desired.service(&key).zip(observation.record.service(&key));
-    both.is_some_and(|(declared, past)| {
+    both.is_some_and(|(declared, recorded)| {
         (&declared.image, &declared.files, declared.replicas)
-            != (&past.image, &past.files, past.replicas)
-            || past.env_sha256.is_some() && declared.env != past.env_sha256
+            != (&recorded.image, &recorded.files, recorded.replicas)
+            || recorded.env_sha256.is_some() && declared.env != recorded.env_sha256
             || target
                 .stacks
                 .memory(&observation.record)

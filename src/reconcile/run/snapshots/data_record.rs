@@ -126,7 +126,7 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Rec
     // A migration that went back with the data has to run with the next change, whatever `heal`
     // says.
     let is_undone = |key: &&ServiceKey| {
-        new.service(key).is_some_and(|past| past.completed)
+        new.service(key).is_some_and(|recorded| recorded.completed)
             && plan.observation.containers_of(key).next().is_none()
     };
     let undone: Vec<ServiceKey> = stopped.union(removed).filter(is_undone).cloned().collect();
@@ -198,7 +198,7 @@ pub fn expire(
     let spare = earlier.iter().filter(|it| {
         new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
     });
-    let images = spare.flat_map(Release::services).map(|(_, past)| past.image_id.clone());
+    let images = spare.flat_map(Release::services).map(|(_, recorded)| recorded.image_id.clone());
     new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
     expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
 }

@@ -184,7 +184,7 @@ fn ran(
     for container in members.ran(&circle.members, taken)? {
         let key = container.key();
         let has_same_image =
-            record.service(&key).is_some_and(|past| past.image_id == container.image_id.0);
+            record.service(&key).is_some_and(|recorded| recorded.image_id == container.image_id.0);
         let listens = || {
             let seen = members.engine.inspect(&container.id)?;
             seen.map_or(Ok(true), |seen| takes_calls(scope.cx.clients, &seen))

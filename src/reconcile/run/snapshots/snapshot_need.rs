@@ -120,9 +120,9 @@ fn changes_image(plan: &Plan, action: &Action) -> bool {
     // to change it, and compare with the release: by id, or by reference if it is not pulled yet.
     matches!(action.reason, Reason::Image | Reason::Build)
         || plan.snapshot.begun_image_changes.contains(&key)
-        || observation.record.service(&key).is_none_or(|past| match &image.local_id {
-            Some(id) => *id != past.image_id && !image.aliases.contains(&past.image_id),
-            None => declared.image != past.image,
+        || observation.record.service(&key).is_none_or(|recorded| match &image.local_id {
+            Some(id) => *id != recorded.image_id && !image.aliases.contains(&recorded.image_id),
+            None => declared.image != recorded.image,
         })
 }
 

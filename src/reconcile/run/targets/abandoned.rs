@@ -115,11 +115,11 @@ fn left_volumes(
         let owners = cx.worktree.ownership().recorded_owners(&key).to_vec();
         let theirs =
             || owners.iter().find_map(|it| cx.state.record(it).ok()?.service(&key).cloned());
-        let Some(past) = record.service(&key).cloned().or_else(theirs) else { continue };
-        let repository = repository_of(&past.image);
+        let Some(recorded) = record.service(&key).cloned().or_else(theirs) else { continue };
+        let repository = repository_of(&recorded.image);
         let matters =
             record.service(&key).is_some() || heirs.iter().any(|it| it.repository == repository);
-        if !matters || past.completed || cx.is_declared(&key) {
+        if !matters || recorded.completed || cx.is_declared(&key) {
             continue;
         }
         for mount in container.mounts.iter().filter(|it| is_anonymous(&it.name)) {

@@ -162,9 +162,9 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
 /// container.
 fn is_edited(at: &Versions<'_>, key: &ServiceKey, target: &str) -> bool {
     // The container of a failed first start has no release.
-    let Some(past) = at.observation.record.service(key) else { return true };
+    let Some(recorded) = at.observation.record.service(key) else { return true };
     let Some((stack, service)) = declared(&at.stacks.list, key) else { return false };
-    source_at(&past.definition, target) != source_at(&stack.model().definition(service), target)
+    source_at(&recorded.definition, target) != source_at(&stack.model().definition(service), target)
 }
 
 /// The type and source of a mount in a `definition`, with the name of its volume.

@@ -42,7 +42,7 @@ pub fn of(
     scope: RunScope<'_>,
     stacks: &Stacks,
     key: &ServiceKey,
-    past: &ServiceRecord,
+    recorded: &ServiceRecord,
     desired: &DesiredService,
 ) -> Difference {
     let Some((stack, service)) = declared(&stacks.list, key) else { return Difference::Other };
@@ -50,8 +50,8 @@ pub fn of(
     // The release has two hashes that may stand for git's definition. One allows for another
     // version of compose, and one for containers that were taken over although they differed from
     // git.
-    let is_redefined = stacks.comparable_hash(key, past) != desired.definition
-        && past.compared_sha256() != desired.definition;
+    let is_redefined = stacks.comparable_hash(key, recorded) != desired.definition
+        && recorded.compared_sha256() != desired.definition;
 
     // Collect the repository's files that hold secrets: those under `secrets:`, and the encrypted
     // ones that renew decrypts (`opened`). New content in these is only a new value.
@@ -60,18 +60,18 @@ pub fn of(
     let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
     let secret_files = Vec::from_iter(secret_files.filter_map(|path| inside(&path, scope.top())));
     let mut changed_files =
-        desired.files.iter().filter(|(path, id)| past.files.get(*path) != Some(id));
+        desired.files.iter().filter(|(path, id)| recorded.files.get(*path) != Some(id));
 
-    if past.replicas != desired.replicas
+    if recorded.replicas != desired.replicas
         || changed_files.any(|(path, _)| !secret_files.contains(path))
-        || is_redefined && without_values(&past.definition) != without_values(&definition)
+        || is_redefined && without_values(&recorded.definition) != without_values(&definition)
     {
         return Difference::Other;
     }
     // The secret env file counts only if the setting is to restart everything when it changes.
     let has_new_env =
-        desired.policy.env_restart == EnvRestart::All && past.env_sha256 != desired.env;
-    if is_redefined || has_new_env || past.files != desired.files {
+        desired.policy.env_restart == EnvRestart::All && recorded.env_sha256 != desired.env;
+    if is_redefined || has_new_env || recorded.files != desired.files {
         Difference::Values
     } else {
         Difference::Nothing

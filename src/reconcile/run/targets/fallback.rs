@@ -53,22 +53,22 @@ pub(super) fn pin_images(
     pinned_images: &mut Pinned,
 ) -> Result<(), Problem> {
     pinned_images.retain(|key, _| waits.get(key).is_some());
-    for (key, past) in record.services().filter(|(_, past)| !past.image_id.is_empty()) {
+    for (key, recorded) in record.services().filter(|(_, recorded)| !recorded.image_id.is_empty()) {
         let can_be_judged = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
         if !can_be_judged || pinned_images.contains_key(&key) {
             continue;
         }
-        let fact = images.and_then(|images| images.get(&past.image));
+        let fact = images.and_then(|images| images.get(&recorded.image));
         // Does the reference still name the release's image? Ask the engine if it was not observed.
-        let is_named = match (fact, Reference::parse(&past.image)) {
-            (Some(fact), _) => fact.is(&past.image_id),
+        let is_named = match (fact, Reference::parse(&recorded.image)) {
+            (Some(fact), _) => fact.is(&recorded.image_id),
             (None, Ok(name)) => {
-                clients.observed_image(&name)?.is_some_and(|named| named.id.0 == past.image_id)
+                clients.observed_image(&name)?.is_some_and(|named| named.id.0 == recorded.image_id)
             }
             (None, Err(_)) => false,
         };
         if !is_named {
-            pinned_images.insert(key, fixed_name(clients, &record.images, past)?);
+            pinned_images.insert(key, fixed_name(clients, &record.images, recorded)?);
         }
     }
     Ok(())
@@ -124,7 +124,7 @@ impl Fallback {
         // change a project from outside `directories`, as it may be somebody else's. Add each such
         // directory, so that the release can be healed where it was found.
         let other_dirs =
-            observation.record.services().filter_map(|(_, past)| past.elsewhere.clone());
+            observation.record.services().filter_map(|(_, recorded)| recorded.elsewhere.clone());
         for dir in other_dirs {
             Arc::make_mut(&mut healing_desired.directories).insert(dir);
         }
@@ -254,6 +254,10 @@ fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observatio
 /// job that runs and exits). That container is of the version which failed, and the release's own
 /// job has completed long ago.
 fn repeats_failed_one_shot(action: &Action, record: &Record) -> bool {
-    let past = record.service(&action.key()).filter(|past| past.completed && action.starts_again());
-    past.is_some_and(|past| action.containers.iter().any(|id| !past.containers.contains(id)))
+    let recorded = record
+        .service(&action.key())
+        .filter(|recorded| recorded.completed && action.starts_again());
+    recorded.is_some_and(|recorded| {
+        action.containers.iter().any(|id| !recorded.containers.contains(id))
+    })
 }

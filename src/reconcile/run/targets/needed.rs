@@ -26,7 +26,8 @@ pub fn removals(
     let mut found = BTreeMap::new();
     // The candidates are the deployed compose services that git removes and that have no wait yet.
     // A job that has `completed` is needed by nobody.
-    let present = record.services().filter(|(_, past)| past.replicas > 0 && !past.completed);
+    let present =
+        record.services().filter(|(_, recorded)| recorded.replicas > 0 && !recorded.completed);
     let mut removed = Vec::from_iter(present.map(|(key, _)| key));
     removed.retain(|key| decision.follows_git(key) && is_removed(desired, key));
     // If the whole stack is being taken down (`leaving`), no user remains.

@@ -34,7 +34,7 @@ impl NetworkFacts {
                 let declared = stack.model().top("networks", key_of(&refusal));
                 let own = record.services().filter(|(key, _)| key.project == refusal.project);
                 let mut released =
-                    own.map(|(_, past)| &past.definition["networks"][key_of(&refusal)]);
+                    own.map(|(_, recorded)| &recorded.definition["networks"][key_of(&refusal)]);
                 let old = released.find(|it| it.is_object() && *it != declared);
                 let mut facts =
                     old.map(|old| format!("; it differs in {}", difference(old, declared)));

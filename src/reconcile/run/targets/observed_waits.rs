@@ -170,10 +170,10 @@ impl Target {
             // The failed one is a one-shot job that now runs again on its old image. That prepares
             // the data for no new version of any dependent, whichever image the dependent uses.
             let migrates_for_old = old.completed && decision.follows_git(failed);
-            for (key, past) in
+            for (key, recorded) in
                 observation.record.services().filter(|(key, _)| decision.follows_git(key))
             {
-                let shares_image = past.image_id == old.image_id && past.image == old.image;
+                let shares_image = recorded.image_id == old.image_id && recorded.image == old.image;
                 if !(shares_image || migrates_for_old)
                     || !self.dependencies_of(&key).contains(failed)
                 {
@@ -181,7 +181,8 @@ impl Target {
                 }
                 // If git has changed the reference (`web:1` to `web:2`), the whole change waits
                 // behind such a job. Otherwise only the image does.
-                let is_bumped = self.desired.service(&key).is_some_and(|it| it.image != past.image);
+                let is_bumped =
+                    self.desired.service(&key).is_some_and(|it| it.image != recorded.image);
                 let waiter = if migrates_for_old && is_bumped {
                     Waiter::ComposeService
                 } else {
@@ -212,7 +213,7 @@ impl Target {
             }
             // The stopped compose service itself waits if git changes its mounted files.
             let files = self.desired.service(&key).zip(record.service(&key));
-            if files.is_some_and(|(declared, past)| declared.files != past.files) {
+            if files.is_some_and(|(declared, recorded)| declared.files != recorded.files) {
                 waiting.insert(key, why);
             }
         }

@@ -45,8 +45,8 @@ pub fn find(
     record: &Record,
     key: &ServiceKey,
 ) -> Vec<Predecessor> {
-    if let Some(past) = record.service(key) {
-        return vec![Predecessor { key: key.clone(), version: past.clone() }];
+    if let Some(recorded) = record.service(key) {
+        return vec![Predecessor { key: key.clone(), version: recorded.clone() }];
     }
     let Some((stack, definition)) = declared(&stacks.list, key) else { return Vec::new() };
     let moved = scope.service.discovered.iter().flat_map(|stack| &stack.moved);
@@ -69,14 +69,14 @@ pub fn find(
     for (record, service) in others.chain([(record.clone(), scope.name().to_owned())]) {
         // The whole service is no longer configured, or is being taken down.
         let is_gone = scope.cx.config.service(&service).is_none_or(|owner| owner.is_leaving());
-        for (key, past) in record.services() {
+        for (key, recorded) in record.services() {
             let has_left = is_gone || service == scope.name() && !stacks.declares_in(&key);
             // One that stays counts only if the newcomer opens its data with an image of the same
             // name. Another program beside it, such as a backup tool, is no version of it.
-            if has_left && new.succeeds(&service, &key, past)
-                || new.opens_data_of(past) && new.is_like(past)
+            if has_left && new.succeeds(&service, &key, recorded)
+                || new.opens_data_of(recorded) && new.is_like(recorded)
             {
-                found.push(Predecessor { key, version: past.clone() });
+                found.push(Predecessor { key, version: recorded.clone() });
             }
         }
     }
@@ -123,29 +123,29 @@ pub fn renames(
 }
 
 /// The data that a recorded compose service could write.
-pub fn data_of(past: &ServiceRecord) -> Vec<Data> {
-    writes(Model::new(&past.definition), &past.definition["service"])
+pub fn data_of(recorded: &ServiceRecord) -> Vec<Data> {
+    writes(Model::new(&recorded.definition), &recorded.definition["service"])
 }
 
 impl Newcomer<'_> {
     /// Returns true if the newcomer succeeds a compose service that has left a `service`. It does
     /// if it opens the same data. Within its own service, it is enough to have the same name, an
     /// image of the same name, or a common claim, such as a published port.
-    fn succeeds(&self, service: &str, key: &ServiceKey, past: &ServiceRecord) -> bool {
+    fn succeeds(&self, service: &str, key: &ServiceKey, recorded: &ServiceRecord) -> bool {
         let takes_place = key.service == self.key.service
-            || self.is_like(past)
-            || !claims(self.definition).is_disjoint(&claims(&past.definition["service"]));
-        self.opens_data_of(past)
+            || self.is_like(recorded)
+            || !claims(self.definition).is_disjoint(&claims(&recorded.definition["service"]));
+        self.opens_data_of(recorded)
             || takes_place && self.service_names.iter().any(|name| name == service)
     }
 
-    /// Returns true if the newcomer can write data that `past` could write.
-    fn opens_data_of(&self, past: &ServiceRecord) -> bool {
-        data_of(past).iter().any(|theirs| self.data.iter().any(|own| own.overlaps(theirs)))
+    /// Returns true if the newcomer can write data that `recorded` could write.
+    fn opens_data_of(&self, recorded: &ServiceRecord) -> bool {
+        data_of(recorded).iter().any(|theirs| self.data.iter().any(|own| own.overlaps(theirs)))
     }
 
     /// Returns true if both images have the same name, whatever their registries and tags.
-    fn is_like(&self, past: &ServiceRecord) -> bool {
-        name_and_tag(&self.image).0 == name_and_tag(&past.image).0
+    fn is_like(&self, recorded: &ServiceRecord) -> bool {
+        name_and_tag(&self.image).0 == name_and_tag(&recorded.image).0
     }
 }

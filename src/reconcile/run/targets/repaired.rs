@@ -10,21 +10,23 @@ use crate::stacks::stack::own;
 pub fn own_compose_service(at: &Versions<'_>) -> Option<ServiceKey> {
     let Versions { scope, stacks, desired, observation: seen, .. } = at;
     let key = own::key().filter(|_| own::has_helper(scope.service))?;
-    let (past, declared) = seen.record.service(&key).zip(desired.service(&key))?;
+    let (recorded, declared) = seen.record.service(&key).zip(desired.service(&key))?;
     let is_replaced = |it: &ContainerFact| {
-        !past.containers.contains(&it.id)
-            && (it.image_id != past.image_id || it.definition == Definition::Foreign)
+        !recorded.containers.contains(&it.id)
+            && (it.image_id != recorded.image_id || it.definition == Definition::Foreign)
     };
     let container = seen.facts_of(&key).next().filter(|it| is_replaced(it))?;
     // An old image may have been given the tag by hand, so the registry's word goes first.
     let image = seen.observed.images.get(&declared.image)?;
     let has_same_image = match &image.meant {
-        Some(digest) if !past.image_digests.is_empty() => past.image_digests.contains(digest),
-        Some(_) | None => image.is(&past.image_id) || image.local_id.is_none(),
+        Some(digest) if !recorded.image_digests.is_empty() => {
+            recorded.image_digests.contains(digest)
+        }
+        Some(_) | None => image.is(&recorded.image_id) || image.local_id.is_none(),
     };
     let is_release = has_same_image
-        && past.image == declared.image
-        && stacks.comparable_hash(&key, past) == declared.definition;
+        && recorded.image == declared.image
+        && stacks.comparable_hash(&key, recorded) == declared.definition;
     let is_new = seen.record.attempt(&key).is_none() && container.state != ContainerState::Absent;
     (is_release && is_new).then_some(key)
 }

@@ -112,11 +112,11 @@ pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
     let is_for = |kind: DangerKind| action.gist == Gist::Obstacle(kind.name().to_owned());
     let is_rearranged = is_for(DangerKind::MountMoved) || is_for(DangerKind::Network);
     action.reason == Reason::Refused
-        && record.service(&action.key()).is_some_and(|past| {
+        && record.service(&action.key()).is_some_and(|recorded| {
             // Another directory always counts. Other mounts or networks count only if no image is
             // running, so that there is something to heal.
-            past.elsewhere.is_some()
-                || (is_rearranged || !past.mounted_otherwise.is_empty())
+            recorded.elsewhere.is_some()
+                || (is_rearranged || !recorded.mounted_otherwise.is_empty())
                     && action.image.running.is_none()
         })
 }

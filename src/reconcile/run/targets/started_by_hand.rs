@@ -79,27 +79,27 @@ pub fn find(
 /// old definition: no later change may bring that image in unnoticed.
 fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceKey) -> bool {
     let Observation { record, observed, .. } = observation;
-    let Some((past, declared)) = record.service(key).zip(target.desired.service(key)) else {
+    let Some((recorded, declared)) = record.service(key).zip(target.desired.service(key)) else {
         return false;
     };
     // A one-shot job with a failure on record may still have the container of that failure.
-    let may_be_left_by_rollback = past.completed && record.last_quarantine(key).is_some();
+    let may_be_left_by_rollback = recorded.completed && record.last_quarantine(key).is_some();
     // Also out of the question: a container of the release still exists, or renew only observes
     // this compose service.
-    if !observation.ids_of(key).is_disjoint(&past.containers)
+    if !observation.ids_of(key).is_disjoint(&recorded.containers)
         || may_be_left_by_rollback
         || declared.policy.changes == Changes::Observed
     {
         return false;
     }
     let Some(image) = observed.images.get(&declared.image) else { return false };
-    let has_new_image = !past.image_id.is_empty() && !image.is(&past.image_id);
+    let has_new_image = !recorded.image_id.is_empty() && !image.is(&recorded.image_id);
     let memory = target.stacks.memory(record);
     let is_redefined = memory.service(key).is_some_and(|it| it.definition != declared.definition);
     let skips_approval = has_new_image && asks_approval(target, key);
     // Mounted files have changed too, so the run replaces these containers anyway, and verifies
     // that.
-    if past.files != declared.files && target.follows_git(key) && !skips_approval {
+    if recorded.files != declared.files && target.follows_git(key) && !skips_approval {
         return false;
     }
     observation.facts_of(key).all(|container| {
@@ -115,8 +115,8 @@ fn has_version_of_git(target: &Target, observation: &Observation, key: &ServiceK
         let has_image = image.is(&container.image_id)
             || container.definition == Definition::Declared
                 && is_redefined
-                && past.image == declared.image
-                && past.image_id == container.image_id;
+                && recorded.image == declared.image
+                && recorded.image_id == container.image_id;
         is_new_version && has_image && container.state != ContainerState::Absent
     })
 }
@@ -130,14 +130,14 @@ fn is_made(target: &Target, observation: &Observation, change: &PendingChange) -
     let PendingChange { key, has_new_image, .. } = change;
     let Some(declared) = target.desired.service(key) else { return false };
     let is_new_version = |container: &ContainerFact| {
-        let Some(past) = observation.record.service(key) else {
+        let Some(recorded) = observation.record.service(key) else {
             // Git adds this compose service and renew has held it back, so any container is new.
             return observation.record.awaits_first_start(key);
         };
-        let has_other_image = *has_new_image && container.image_id != past.image_id;
+        let has_other_image = *has_new_image && container.image_id != recorded.image_id;
         let is_redefined = container.definition == Definition::Declared
-            && declared.definition != past.definition_sha256;
-        (has_other_image || is_redefined) && !past.containers.contains(&container.id)
+            && declared.definition != recorded.definition_sha256;
+        (has_other_image || is_redefined) && !recorded.containers.contains(&container.id)
     };
     let mut containers = observation.facts_of(key).peekable();
     containers.peek().is_some()
@@ -173,22 +173,22 @@ pub fn attempt(
     key: &ServiceKey,
     unmoved: &Unmoved,
 ) -> Option<Attempt> {
-    let past = observation.record.service(key);
+    let recorded = observation.record.service(key);
     let container = observation.containers_of(key).next()?;
     let definition = observation.facts_of(key).next()?.definition;
     // The goal is the version that has been started: git's if the container has git's definition or
     // there is no release, and else the release's, which is corrected below.
-    let mut goal = match past.filter(|_| definition != Definition::Declared) {
-        Some(past) => past.clone(),
+    let mut goal = match recorded.filter(|_| definition != Definition::Declared) {
+        Some(recorded) => recorded.clone(),
         None => {
             let (stack, _) = declared(&target.stacks.list, key)?;
-            declared_record(stack, &key.service, target.desired.service(key)?, past, unmoved)?
+            declared_record(stack, &key.service, target.desired.service(key)?, recorded, unmoved)?
         }
     };
     // No run has noted this change, so it is unknown with which files the container started. Those
     // of the release are assumed.
-    if let (Some(past), None) = (past, observation.record.pending.of(key)) {
-        goal.files.clone_from(&past.files);
+    if let (Some(recorded), None) = (recorded, observation.record.pending.of(key)) {
+        goal.files.clone_from(&recorded.files);
     }
     // No commit has a hotfix's definition. The label makes it differ from git, so that it counts as
     // drift once its image has been verified.
@@ -209,7 +209,7 @@ pub fn attempt(
         .collect();
     Some(Attempt {
         goal,
-        before: past.map(|past| past.containers.clone()).unwrap_or_default(),
+        before: recorded.map(|recorded| recorded.containers.clone()).unwrap_or_default(),
         began: container.created,
         // This does not count as an interrupted try.
         excused: true,

@@ -146,7 +146,9 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
         // A bump is a new image that is no moved tag, such as `db:16` to `db:17`.
         let is_bumped = changes.new_images.contains(&key) && !changes.moved_tags.contains(&key);
         let difference = match record.service(&key).zip(declared) {
-            Some((past, new)) if !is_bumped => difference::of(at.scope, at.stacks, &key, past, new),
+            Some((recorded, new)) if !is_bumped => {
+                difference::of(at.scope, at.stacks, &key, recorded, new)
+            }
             _ => Difference::Other,
         };
         // A rotation only gives new values to existing variables or secrets. If it came after the
@@ -166,11 +168,11 @@ fn collect(at: &Versions<'_>, all: &[Action]) -> Result<TiedChanges, Problem> {
 fn moved_tags(at: &Versions<'_>, all: &[Action]) -> Result<Keys, Problem> {
     let mut keys = Keys::new();
     for key in all.iter().filter(|action| at.has_new_image(action)).map(Action::key) {
-        if let Some((past, declared)) =
+        if let Some((recorded, declared)) =
             at.observation.record.service(&key).zip(at.desired.service(&key))
-            && past.image == declared.image
+            && recorded.image == declared.image
             && !declared.build
-            && is_here(at.scope.cx.clients, &past.image_id)?
+            && is_here(at.scope.cx.clients, &recorded.image_id)?
         {
             keys.insert(key);
         }
@@ -196,11 +198,11 @@ fn beside_images(at: &Versions<'_>, moved_tags: &Keys) -> Result<Keys, Problem> 
 /// image waited. The failed containers may still be there, and then the planner sees no change.
 fn has_failed_on_old_image(at: &Versions<'_>, key: &ServiceKey) -> bool {
     let record = &at.observation.record;
-    let Some((past, declared)) = record.service(key).zip(at.desired.service(key)) else {
+    let Some((recorded, declared)) = record.service(key).zip(at.desired.service(key)) else {
         return false;
     };
     record.last_quarantine(key).is_some_and(|entry| {
-        entry.target.image_id == past.image_id
+        entry.target.image_id == recorded.image_id
             && entry.target.definition_sha256 == declared.definition
             && entry.target.files == declared.files
     })

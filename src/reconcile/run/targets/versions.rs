@@ -130,31 +130,31 @@ impl Versions<'_> {
         let key = action.key();
         let memory = self.stacks.memory(&self.observation.record);
         let differs =
-            memory.service(&key).zip(self.desired.service(&key)).is_some_and(|(past, new)| {
-                past.definition != new.definition || past.files != new.files
+            memory.service(&key).zip(self.desired.service(&key)).is_some_and(|(recorded, new)| {
+                recorded.definition != new.definition || recorded.files != new.files
             });
         is_change(action, self.desired, &memory) || action.makes() && differs
     }
 
     /// Returns true if an action gives its compose service another image, or its first.
     pub fn has_new_image(&self, action: &Action) -> bool {
-        let past = self.observation.record.service(&action.key());
-        past.map_or(action.makes(), |past| self.replaces_image(action, past))
+        let recorded = self.observation.record.service(&action.key());
+        recorded.map_or(action.makes(), |recorded| self.replaces_image(action, recorded))
     }
 
-    /// Returns true if an action creates a container from another image than the `past` version
+    /// Returns true if an action creates a container from another image than the `recorded` version
     /// has.
-    fn replaces_image(&self, action: &Action, past: &ServiceRecord) -> bool {
+    fn replaces_image(&self, action: &Action, recorded: &ServiceRecord) -> bool {
         let Some((declared, image)) = self.image(&action.key()).filter(|_| action.makes()) else {
             return false;
         };
         // Compare the best that is known of the new image: the result of its build, the local image
         // if no pull is due, the digest that the registry reports, or its reference.
         match (image.build_for(declared), &image.meant) {
-            (Some(build), _) => build.image_id.as_ref() != Some(&past.image_id),
-            (None, _) if image.local_id.is_some() && !action.pull => !image.is(&past.image_id),
-            (None, Some(digest)) => !past.image_digests.contains(digest),
-            (None, None) => past.image != declared.image,
+            (Some(build), _) => build.image_id.as_ref() != Some(&recorded.image_id),
+            (None, _) if image.local_id.is_some() && !action.pull => !image.is(&recorded.image_id),
+            (None, Some(digest)) => !recorded.image_digests.contains(digest),
+            (None, None) => recorded.image != declared.image,
         }
     }
 
@@ -186,13 +186,13 @@ impl Versions<'_> {
     /// itself, or that of a database whose client it is. For a client, an unknown step counts only
     /// if its tag has moved, since a person has chosen a tag that git changes.
     fn may_be_major(&self, action: &Action, old: &Predecessor) -> bool {
-        let (past, new) = (&old.version, action.image.declared.as_deref().unwrap_or_default());
-        let [before, after] = self.claims(action, past).unwrap_or_default();
+        let (recorded, new) = (&old.version, action.image.declared.as_deref().unwrap_or_default());
+        let [before, after] = self.claims(action, recorded).unwrap_or_default();
         let is_client = || {
             let dependencies = self.stacks.dependencies();
-            ties::may_use_a_database(self.scope, &action.key(), &past.definition, &dependencies)
+            ties::may_use_a_database(self.scope, &action.key(), &recorded.definition, &dependencies)
         };
-        match (Update { old: (&past.image, before), new: (new, after) }).leap() {
+        match (Update { old: (&recorded.image, before), new: (new, after) }).leap() {
             Leap::Small => false,
             Leap::Major => true,
             Leap::Calendar => self.holds_data(action, old) || is_client(),
@@ -202,7 +202,7 @@ impl Versions<'_> {
             Leap::Unknown if action.builds() && !self.scope.is_preview() => false,
             Leap::Unknown => {
                 let is_built = self.desired.service(&action.key()).is_some_and(|it| it.build);
-                let has_moved = !is_built && is_same_tag(&past.image, new);
+                let has_moved = !is_built && is_same_tag(&recorded.image, new);
                 self.holds_data(action, old) || has_moved && is_client()
             }
         }
@@ -214,22 +214,22 @@ impl Versions<'_> {
     fn holds_data(
         &self,
         action: &Action,
-        Predecessor { key, version: past }: &Predecessor,
+        Predecessor { key, version: recorded }: &Predecessor,
     ) -> bool {
         let mut containers = self.observation.containers_of(key).peekable();
         if containers.peek().is_none() {
-            return *key == action.key() || !data_of(past).is_empty();
+            return *key == action.key() || !data_of(recorded).is_empty();
         }
-        containers.any(|container| ties::holds_data(self.scope, container, &past.files))
+        containers.any(|container| ties::holds_data(self.scope, container, &recorded.files))
     }
 
     /// The versions that the old and the new image state in their labels and variables. Returns
     /// `None` unless the action brings a new image that is already on the host.
-    fn claims(&self, action: &Action, past: &ServiceRecord) -> Option<[Claims; 2]> {
+    fn claims(&self, action: &Action, recorded: &ServiceRecord) -> Option<[Claims; 2]> {
         let (declared, image) = self.image(&action.key())?;
         let new_id =
-            image.local_id.filter(|_| !action.pull && self.replaces_image(action, past))?;
-        let images = [(&past.image, &past.image_id), (&declared.image, &new_id)];
+            image.local_id.filter(|_| !action.pull && self.replaces_image(action, recorded))?;
+        let images = [(&recorded.image, &recorded.image_id), (&declared.image, &new_id)];
         Some(images.map(|(reference, id)| claims_of(self.scope.cx.clients, reference, id)))
     }
 

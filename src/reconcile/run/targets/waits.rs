@@ -126,20 +126,22 @@ pub fn releases_after_failure(
     observation: &Observation,
 ) -> Result<BTreeMap<ServiceKey, Released>, Problem> {
     let mut all = BTreeMap::new();
-    for (key, past) in record.services().filter(|(key, _)| record.last_quarantine(key).is_some()) {
-        let declared = desired.service(&key).filter(|it| it.image == past.image && !it.build);
+    for (key, recorded) in
+        record.services().filter(|(key, _)| record.last_quarantine(key).is_some())
+    {
+        let declared = desired.service(&key).filter(|it| it.image == recorded.image && !it.build);
         let Some(declared) = declared else { continue };
-        let difference = difference::of(scope, stacks, &key, past, declared);
+        let difference = difference::of(scope, stacks, &key, recorded, declared);
         // A change would need a new container, and the old image is gone.
-        if difference != Difference::Nothing && !is_here(scope.cx.clients, &past.image_id)? {
+        if difference != Difference::Nothing && !is_here(scope.cx.clients, &recorded.image_id)? {
             continue;
         }
         // A rollback leaves the container of a failed one-shot, for its output.
-        let has_old_image =
-            past.completed || observation.facts_of(&key).all(|it| it.image_id == past.image_id);
+        let has_old_image = recorded.completed
+            || observation.facts_of(&key).all(|it| it.image_id == recorded.image_id);
         // A change that has begun (an attempt) is a way back if its goal is the release.
         let is_going_back =
-            record.attempt(&key).map_or(scope.is_rollback(), |it| it.has_goal(past));
+            record.attempt(&key).map_or(scope.is_rollback(), |it| it.has_goal(recorded));
         // The way back may still have to be checked, or data to be restored. After that, the
         // rollback is open until the containers are back on the old image.
         let rollback = if record.awaits_way_back() || !record.data.removed.is_empty() {
@@ -149,7 +151,7 @@ pub fn releases_after_failure(
         } else {
             Rollback::Done
         };
-        let version = comparable(stacks, &key, past);
+        let version = comparable(stacks, &key, recorded);
         all.insert(key, Released { version, difference, rollback });
     }
     Ok(all)

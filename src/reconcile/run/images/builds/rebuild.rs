@@ -60,18 +60,19 @@ impl Rebuild {
         {
             // The compose service is planned from its release and not from git. The record knows
             // how its image was built, and neither a registry nor this host has that image.
-            if let Some(past) = record.service(&key).filter(|_| !plan.target.follows_git(&key))
-                && let Some(lost) = record.images.build_of(&past.image, &past.image_id)
+            if let Some(recorded) = record.service(&key).filter(|_| !plan.target.follows_git(&key))
+                && let Some(lost) = record.images.build_of(&recorded.image, &recorded.image_id)
                 && let Some((stack, _)) = declared(&plan.target.effective_stacks().list, &key)
                 && all.iter().all(|other| other.lost.id != lost.id)
-                && record.images.pullable(past).is_none()
+                && record.images.pullable(recorded).is_none()
                 && !is_here(scope.cx.clients, &lost.id)?
             {
                 // Try the commit of that build first, then the commit of the record.
                 let mut commits =
                     [&lost.commit, &record.commit].into_iter().filter(|id| !id.is_empty());
                 all.extend(
-                    commits.find_map(|id| Rebuild::at(scope, plan, stack, id, &past.image, lost)),
+                    commits
+                        .find_map(|id| Rebuild::at(scope, plan, stack, id, &recorded.image, lost)),
                 );
             }
         }

@@ -37,8 +37,8 @@ pub(in crate::reconcile::run::targets) fn enter(
                 // If that was made in the folder of another tool (`elsewhere`), the tool may have
                 // decrypted the file, so its containers may never have had the ciphertext.
                 let released_id = past_of(name)
-                    .filter(|past| past.elsewhere.is_none())
-                    .and_then(|past| past.files.get(file));
+                    .filter(|recorded| recorded.elsewhere.is_none())
+                    .and_then(|recorded| recorded.files.get(file));
                 // The release has ciphertext already: the same file, or an earlier encrypted
                 // version.
                 if released_id.is_some_and(|id| {

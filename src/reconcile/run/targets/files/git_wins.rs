@@ -38,8 +38,9 @@ pub fn writers(stacks: &Stacks, record: &Record, top: &Path) -> Writers {
                 let declared = model.services().filter(|(_, it)| can_write(model, it));
                 keys.extend(declared.map(|(name, _)| ServiceKey::new(model.project(), name)));
             }
-            for (key, past) in record.services() {
-                let wrote = can_write(Model::new(&past.definition), &past.definition["service"]);
+            for (key, recorded) in record.services() {
+                let wrote =
+                    can_write(Model::new(&recorded.definition), &recorded.definition["service"]);
                 keys.extend(wrote.then_some(key));
             }
             writers.extend((!keys.is_empty()).then_some((path, keys)));

@@ -59,9 +59,9 @@ impl LackingFiles {
         let mut versions = Vec::new();
         for (key, _) in desired.services() {
             let mut seen = ServiceRecord::default();
-            if let Some(past) = observation.record.service(&key) {
-                seen.elsewhere.clone_from(&past.elsewhere);
-                seen.binds_elsewhere.clone_from(&past.binds_elsewhere);
+            if let Some(recorded) = observation.record.service(&key) {
+                seen.elsewhere.clone_from(&recorded.elsewhere);
+                seen.binds_elsewhere.clone_from(&recorded.binds_elsewhere);
             }
             elsewhere::note(&mut seen, &key, observation, &desired.directories);
             versions.extend(seen.elsewhere.is_some().then_some((key, seen)));

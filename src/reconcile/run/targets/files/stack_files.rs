@@ -96,7 +96,7 @@ impl KeptFiles {
         // No path is forced to follow if another stack keeps it back, the release mounts it, or it
         // has a wait of its own.
         let mut staying = BTreeSet::from_iter(kept.staying().flat_map(|files| files.paths.clone()));
-        staying.extend(record.services().flat_map(|(_, past)| past.files.keys().cloned()));
+        staying.extend(record.services().flat_map(|(_, recorded)| recorded.files.keys().cloned()));
         staying.extend(target.found_waits.files().cloned());
         kept.following_git.retain(|path| !overlaps(&staying, path));
         Ok(kept)

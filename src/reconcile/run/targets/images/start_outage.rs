@@ -88,22 +88,22 @@ fn has_started_any(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Pr
 fn moved_tag(at: &Versions<'_>, key: ServiceKey, declared: &DesiredService) -> Option<Waiter> {
     let record = &at.observation.record;
     // If git has changed the reference, it is no moved tag.
-    let past = record.service(&key).filter(|past| past.image == declared.image)?;
+    let recorded = record.service(&key).filter(|recorded| recorded.image == declared.image)?;
     let image = at.observation.observed.image_of(&key, &declared.image)?;
     // A change that has begun does not wait, and neither does a rollback.
     let is_exempt = record.attempt(&key).is_some() || at.exempt.contains(&key);
-    if is_exempt || !declared.policy.recreate_on.image || past.image_id.is_empty() {
+    if is_exempt || !declared.policy.recreate_on.image || recorded.image_id.is_empty() {
         return None;
     }
     // For an image that renew builds, the equivalent of a moved tag is a newer base image while git
     // has changed nothing.
     if let Some(build) = image.build_for(declared) {
         let is_as_released =
-            past.declared() == (&declared.image, &declared.definition, &declared.files);
+            recorded.declared() == (&declared.image, &declared.definition, &declared.files);
         return (build.only_bases_changed && is_as_released).then_some(Waiter::ComposeService(key));
     }
     // The tag has moved in a registry that renew follows, or already on this host.
     let has_moved = image.registry == Registry::Newer && declared.policy.fetch.follows()
-        || image.local_id.is_some() && !image.is(&past.image_id);
+        || image.local_id.is_some() && !image.is(&recorded.image_id);
     has_moved.then_some(Waiter::ImageOf(key))
 }

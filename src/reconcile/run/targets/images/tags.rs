@@ -117,12 +117,13 @@ fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
         }
         if target.follows_git(&key) && !keeping.contains(&key) {
             following.insert(&declared.image);
-        } else if let Some(past) = record.service(&key) {
+        } else if let Some(recorded) = record.service(&key) {
             // Two waiting compose services may have different images under one tag, if one of them
             // was updated earlier. The tag cannot stay on both, so it is not held.
-            if *staying.entry(past.image.clone()).or_insert(past.image_id.clone()) != past.image_id
+            if *staying.entry(recorded.image.clone()).or_insert(recorded.image_id.clone())
+                != recorded.image_id
             {
-                following.insert(&past.image);
+                following.insert(&recorded.image);
             }
         }
     }
@@ -163,8 +164,8 @@ fn is_effective(
         let mut ids: Vec<&String> = containers.map(|container| &container.image_id).collect();
         // Without containers, the image of the release counts.
         if ids.is_empty() && user.replicas > 0 {
-            let Some(past) = observation.record.service(&key) else { return false };
-            ids.push(&past.image_id);
+            let Some(recorded) = observation.record.service(&key) else { return false };
+            ids.push(&recorded.image_id);
         }
         ids.iter().all(|id| image.is(id))
     })

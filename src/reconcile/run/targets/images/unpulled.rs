@@ -32,12 +32,12 @@ pub fn keep_images(
             if (scope.is_rollback() || unpulled.contains(&declared.image))
                 && let Some(fact) = observed.images.get_mut(&declared.image)
                 && fact.seen_by(&key).registry == Registry::Newer
-                && let Some(past) = record.service(&key)
+                && let Some(recorded) = record.service(&key)
                 && let Some(tagged) = fact.local_id.clone()
             {
                 let (clients, containers) = (scope.cx.clients, &observed.containers);
                 // Usually that is the image on record. Failing that, take the one under the tag.
-                let present = present_image(clients, &key, declared, past, fact, containers)?;
+                let present = present_image(clients, &key, declared, recorded, fact, containers)?;
                 let id = present.unwrap_or(tagged);
                 fact.keep(key, KeptImage { id, until: KeptUntil::LaterRun });
             }
@@ -56,11 +56,11 @@ pub fn keep_released<'k>(
     images: &mut BTreeMap<String, ImageFact>,
 ) -> Result<(), Problem> {
     for key in keys {
-        if let Some(past) = record.service(key)
-            && let Some(fact) = images.get_mut(&past.image)
-            && is_here(scope.cx.clients, &past.image_id)?
+        if let Some(recorded) = record.service(key)
+            && let Some(fact) = images.get_mut(&recorded.image)
+            && is_here(scope.cx.clients, &recorded.image_id)?
         {
-            let kept = KeptImage { id: past.image_id.clone(), until: KeptUntil::LaterRun };
+            let kept = KeptImage { id: recorded.image_id.clone(), until: KeptUntil::LaterRun };
             fact.keep(key.clone(), kept);
         }
     }
