@@ -27,7 +27,7 @@ use crate::state::record::sites::Login;
 pub fn released(scope: RunScope<'_>, own_record: &Record) -> Logins {
     // Most hosts have no login, and a search of the records is much cheaper than to parse them.
     let state = &scope.cx.state;
-    if !record.services().any(|(_, it)| defines_login(&it.definition["service"]))
+    if !own_record.services().any(|(_, it)| defines_login(&it.definition["service"]))
         && !others::all(scope)
             .any(|other| state.record_mentions(other.name.as_str(), "forwardauth"))
     {
