@@ -74,7 +74,7 @@ impl Verified {
             let read = ServiceAnswers::read(state, name, Some(Arc::clone(head)), now);
             let Ok((answers, record)) = read else { continue };
             // A service that was taken down is forgotten, but for its copies of data.
-            if service.duty != ServiceMode::TakeDown || !record.commit.is_empty() {
+            if service.mode != ServiceMode::TakeDown || !record.commit.is_empty() {
                 services.push(answers);
             }
         }
@@ -163,7 +163,7 @@ fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
     }
     let read = BTreeSet::from_iter(services.iter().map(|it| &it.name));
     for (name, service) in &head.services {
-        if service.duty == ServiceMode::Deploy && !read.contains(name) {
+        if service.mode == ServiceMode::Deploy && !read.contains(name) {
             lacks.push((Lack::Comparison, format!("the state of {name} is not known")));
         }
     }

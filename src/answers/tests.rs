@@ -39,7 +39,7 @@ fn web() -> ServiceKey {
 impl Host {
     fn new() -> Host {
         let (layout, footprints) = ("layout".to_owned(), ["files".to_owned()]);
-        let shop = HeadService { duty: ServiceMode::Deploy, layout: layout.clone() };
+        let shop = HeadService { mode: ServiceMode::Deploy, layout: layout.clone() };
         let head = Head {
             commit: "new".to_owned(),
             tree: "new".to_owned(),
@@ -127,7 +127,7 @@ fn after(events: Vec<Event>) -> String {
             Event::SameDeclarations => host.compared.declarations = declarations(&host.record),
             Event::SameTree => host.head.tree.clone_from(&host.compared.tree),
             Event::Refusal => host.head.refusal = Some("it is not signed".to_owned()),
-            Event::Observe => host.shop().duty = ServiceMode::Observe,
+            Event::Observe => host.shop().mode = ServiceMode::Observe,
             Event::ObservedBefore => host.compared.is_observed = true,
             Event::Pause => host.pause = Some(Pause::new(DateTime::UNIX_EPOCH, None, None)),
             Event::Run => host.change = Some(deployment(&host.head)),

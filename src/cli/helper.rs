@@ -19,11 +19,10 @@ use crate::sys::container;
 use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::SystemClock;
 
-/// The time between two glances at renew's container.
-const GLANCE_EVERY: Duration = Duration::from_secs(2);
+const TRIGGER_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// After so many glances without news the helper makes a run anyway, in place of the daemon's schedule.
-const GLANCES_MAX: u32 = 30;
+/// After so many polls without news the helper makes a run anyway, in place of the daemon's schedule.
+const TRIGGER_POLLS_MAX: u32 = 30;
 
 /// Acts as the helper and returns its exit code, if `args` (without the program name) are its own.
 pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> Option<u8> {
@@ -38,7 +37,7 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> Option<u8> {
     };
     let (clock, service) = (SystemClock::default(), service.to_string_lossy());
     let clients = clients::clients(&clock, &config, Stop::default());
-    let Some(duty) = HelperTask::of(&clients, &config, &service) else {
+    let Some(task) = HelperTask::of(&clients, &config, &service) else {
         log::error!("the engine does not answer, or does not know this container as a helper");
         return Some(EXIT_SETUP);
     };
@@ -46,12 +45,12 @@ pub fn serve_if_asked(mut args: impl Iterator<Item = OsString>) -> Option<u8> {
         file: &file,
         config: &config,
         service: &service,
-        duty,
+        task,
         signals: Signals::listen(),
     };
     let left = notices::around_command(|| helper.work()).and_then(|()| {
         log::info!("{service}: the helper is no longer needed");
-        helper.duty.leave()
+        helper.task.leave()
     });
     Some(print_text("", Vec::from_iter(left.err())))
 }
@@ -61,7 +60,7 @@ struct Helper<'a> {
     /// The configuration at its start. Each run reads the file again.
     config: &'a Config,
     service: &'a str,
-    duty: HelperTask<'a>,
+    task: HelperTask<'a>,
     signals: Signals,
 }
 
@@ -73,20 +72,20 @@ impl Helper<'_> {
     fn work(&self) -> Result<(), Problem> {
         loop {
             // The run may be the last chance of a rollback, so it takes place even on a full disk.
-            if let Err(problem) = self.duty.copy_state() {
+            if let Err(problem) = self.task.copy_state() {
                 log::warn!("{problem}");
             }
             self.run();
-            let after_run = self.duty.run_triggers()?;
-            for _ in 0..GLANCES_MAX {
+            let after_run = self.task.run_triggers()?;
+            for _ in 0..TRIGGER_POLLS_MAX {
                 if self.signals.stop.is_asked() || container::has_stale_socket() {
                     return Err(Problem::interrupted());
                 }
-                if !self.duty.is_needed()? {
+                if !self.task.is_needed()? {
                     return Ok(());
                 }
-                let has_slept = self.signals.sleep(GLANCE_EVERY);
-                if has_slept && self.duty.run_triggers()? != after_run {
+                let has_slept = self.signals.sleep(TRIGGER_POLL_INTERVAL);
+                if has_slept && self.task.run_triggers()? != after_run {
                     break;
                 }
             }
@@ -94,7 +93,7 @@ impl Helper<'_> {
     }
 
     fn run(&self) {
-        let skipped = self.duty.haste();
+        let skipped = self.task.skipped_delays();
         let args = SyncArgs {
             services: vec![self.service.to_owned()],
             wait: true,
@@ -105,7 +104,7 @@ impl Helper<'_> {
         };
         let passed = sync::pass(self.file, &args, &self.signals);
         let answered =
-            passed.and_then(|_| self.duty.answer(skipped).map_err(|problem| vec![problem]));
+            passed.and_then(|_| self.task.answer(skipped).map_err(|problem| vec![problem]));
         answered.err().into_iter().flatten().for_each(|problem| log::error!("{problem}"));
         notices::catch_up(self.config);
     }

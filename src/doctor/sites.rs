@@ -27,9 +27,9 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
     let Ok(proxies) = Proxies::find(clients, facts.sites.iter()) else { return findings };
     let timeout = config.service(name).map_or(DEADLINE, |it| DEADLINE.min(it.health.timeout));
     let replies = side_by_side(&facts.sites, |named| {
-        let ways = proxies.endpoints_for(named, None);
-        let is_asked = ways.is_empty() || !proxies.is_at_rest(named);
-        is_asked.then(|| ask_by(ways, named, Precedent::Open, timeout))
+        let endpoints = proxies.endpoints_for(named, None);
+        let is_asked = endpoints.is_empty() || !proxies.is_at_rest(named);
+        is_asked.then(|| ask_by(endpoints, named, Precedent::Open, timeout))
     });
     for (named, asked) in facts.sites.iter().zip(replies) {
         let at_rest = || Ok(format!("{} is not asked while its stack does not run", named.site));
@@ -44,7 +44,7 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
 /// Says that a site is protected, or why it is not.
 fn judge(proxies: &Proxies, named: &StackSite, asked: Asked<'_>) -> Result<String, Problem> {
     let (site, reply) = (&named.site, asked.reply);
-    let Some(way) = asked.endpoint else {
+    let Some(endpoint) = asked.endpoint else {
         let ports = Vec::from_iter(site.origins().iter().map(|it| it.port().to_string()));
         let ports = ports.join(" or ");
         let message = format!(
@@ -52,13 +52,13 @@ fn judge(proxies: &Proxies, named: &StackSite, asked: Asked<'_>) -> Result<Strin
         );
         return Err(Problem::setup(SITE_SILENT.cause(), message, PUBLISH));
     };
-    let (proxy, port) = (&way.proxy.name, way.origin.port());
+    let (proxy, port) = (&endpoint.proxy.name, endpoint.origin.port());
     let mut networks = proxies.servers_of(named).flat_map(|it| &it.networks);
     // A proxy that reads labels calls the container in one of its networks.
     if named.source == Source::Label
         && networks.any(|network| network.name != "host")
-        && !is_on_host(way.proxy)
-        && !proxies.shares_network(named, way.proxy)
+        && !is_on_host(endpoint.proxy)
+        && !proxies.shares_network(named, endpoint.proxy)
     {
         let message = format!(
             "{site} may be unchecked: only {proxy} has port {port}, and it is in no network of that \

@@ -27,7 +27,7 @@ pub struct Lasting {
     pub message: String,
     /// Advice for the operator; may be empty.
     pub resolution: String,
-    /// The target that this run rolled back. Another target with the same words is news.
+    /// The target that this run rolled back or asks about. Another target with the same words is news.
     pub undone: Option<String>,
     /// The ID that a person has to accept or approve. Another ID with the same words is news.
     pub(crate) request_id: Option<String>,
@@ -161,17 +161,17 @@ impl Lasting {
 
     /// Adds the new failures beside the error to its words. They come first if the error is known.
     pub(super) fn with_news(&self, comparison: &Comparison<'_>) -> Lasting {
-        let mut told = self.clone();
-        let Some(first) = comparison.beside.first() else { return told };
+        let mut updated = self.clone();
+        let Some(first) = comparison.beside.first() else { return updated };
         let news = Vec::from_iter(comparison.beside.iter().map(|it| it.describe())).join("; ");
         if comparison.is_error_known {
-            told.name = Lasting::of(&first.problem, Outcome::Failed).name;
-            told.message = format!("{news}; as before: {}", self.message);
-            told.resolution = hide(&first.problem.resolution);
+            updated.name = Lasting::of(&first.problem, Outcome::Failed).name;
+            updated.message = format!("{news}; as before: {}", self.message);
+            updated.resolution = hide(&first.problem.resolution);
         } else {
-            told.message = format!("{}; {news}", self.message);
+            updated.message = format!("{}; {news}", self.message);
         }
-        told
+        updated
     }
 
     /// The faults of this run, and those from `before` that it has not seen end.
@@ -195,7 +195,7 @@ impl Lasting {
     }
 
     /// The target that was rolled back or is asked about. The stored key `undone` holds either.
-    fn target(&self) -> Option<&String> {
+    pub(crate) fn target(&self) -> Option<&String> {
         self.undone.as_ref().or(self.request_id.as_ref())
     }
 

@@ -351,11 +351,12 @@ impl<'a> News<'a> {
         let comparison =
             found.compare(known.map(|it| &it.problem), known.and_then(|it| it.faults.as_ref()));
         let faults = matches!(concern, Concern::Service(_)).then(|| comparison.faults.clone());
-        let told = found.with_news(&comparison);
-        let mut line = self.line(told.name, concern.service(), &told.message);
-        line.reason = told.reason;
-        line.resolution = told.resolution;
-        let mut problem = ReportedProblem { message: told.message, ..found.reported(self.at.now) };
+        let updated = found.with_news(&comparison);
+        let mut line = self.line(updated.name, concern.service(), &updated.message);
+        line.reason = updated.reason;
+        line.resolution = updated.resolution;
+        let mut problem =
+            ReportedProblem { message: updated.message, ..found.reported(self.at.now) };
         let mut topics: Vec<String> = line.topics().iter().map(|on| on.word().to_owned()).collect();
         if let Some(index) = index {
             let known = &mut self.open[index];
@@ -469,9 +470,10 @@ fn polish(line: &mut EventLine) {
         line.title = line.title.take().or(title.map(str::to_owned));
         return;
     };
-    for way in NextCommand::ALL.iter().filter(|way| line.resolution.contains(&way.command(service)))
+    for next in
+        NextCommand::ALL.iter().filter(|next| line.resolution.contains(&next.command(service)))
     {
-        line.msg = way.leave_out(&line.msg, service);
+        line.msg = next.leave_out(&line.msg, service);
     }
 }
 

@@ -95,8 +95,8 @@ pub fn require_own_tree(mut git: Git<'_>) -> Git<'_> {
 /// Opens a tree that failed [`check`] for reading only. Git runs as an unprivileged user, and
 /// nothing is deployed from the tree, but the current release can still be healed.
 pub(super) fn open_distrusted(mut git: Git<'_>, problem: Problem) -> Result<Git<'_>, Problem> {
-    let way = git.git_dir.join("config");
-    let mut owners = way.ancestors().filter_map(|part| part.metadata().ok());
+    let config_file = git.git_dir.join("config");
+    let mut owners = config_file.ancestors().filter_map(|part| part.metadata().ok());
     let other = owners.find(|meta| meta.uid() != 0);
     git.identity = Some(other.map_or(Identity::NOBODY, |meta| Identity::of_owner(&meta)));
     git.home = PathBuf::from("/nonexistent");

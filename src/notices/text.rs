@@ -153,16 +153,16 @@ fn describe_change(
         lines.push(format!("At commit: {}", short_id(commit)));
     }
     lines.extend(change.causes.iter().map(|cause| format!("Cause: {cause}")));
-    let mut told = Vec::new();
+    let mut listed = Vec::new();
     for action in &change.actions {
-        if let Some(images) = image_change(&action.image).filter(|it| !told.contains(it)) {
+        if let Some(images) = image_change(&action.image).filter(|it| !listed.contains(it)) {
             let alike = change
                 .actions
                 .iter()
                 .filter(|it| image_change(&it.image).as_ref() == Some(&images));
             let names = Vec::from_iter(alike.map(|it| it.compose_service.as_str())).join(", ");
             lines.push(format!("Image of {names}: {images}"));
-            told.push(images);
+            listed.push(images);
         }
         let link = action.image.releases().map(|address| format!("Releases: {address}"));
         lines.extend(link.filter(|link| !lines.contains(link)));

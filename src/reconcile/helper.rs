@@ -54,11 +54,11 @@ pub fn hand_over(
         return problem.with_resolution(format!("`{start}` starts the daemon"));
     }
     let (state, now) = (StateDir::at(&config.state_dir), clients.clock.now());
-    let haste = haste_of(clients.urgency);
+    let skipped_delays = delays_skipped_by(clients.urgency);
     let earlier =
         HelperRequest::stored(&state).filter(|it| it.work == work_hash).unwrap_or_default();
     let next_try = earlier.at + backoff::HELPER.after(earlier.tries);
-    if haste == SkippedDelays::None && (earlier.at..next_try).contains(&now) {
+    if skipped_delays == SkippedDelays::None && (earlier.at..next_try).contains(&now) {
         return match earlier.is_answered {
             true => skip(
                 "two helpers have left this work undone, and the next one starts after a pause",
@@ -73,7 +73,7 @@ pub fn hand_over(
         at: now,
         is_answered: false,
         work: work_hash,
-        haste,
+        skipped_delays,
         ..earlier
     };
     match start(clients, config, &request) {
@@ -82,7 +82,7 @@ pub fn hand_over(
     }
 }
 
-fn haste_of(urgency: Urgency) -> SkippedDelays {
+fn delays_skipped_by(urgency: Urgency) -> SkippedDelays {
     match urgency.asked_at {
         _ if urgency.ignores_windows => SkippedDelays::BackOffAndWindows,
         Some(_) => SkippedDelays::BackOff,
@@ -115,9 +115,9 @@ pub fn give_way(clients: &Clients<'_>, config: &Config, service: &Service) -> Re
     let is_alive = helper.has_process() || helper.state == State::Restarting;
     if is_alive && helper.restart_count < RESTARTS_MAX {
         // A person's sync is passed on.
-        let haste = haste_of(clients.urgency);
-        if haste != SkippedDelays::None {
-            HelperRequest { haste, ..request.clone() }.store(&state)?;
+        let skipped_delays = delays_skipped_by(clients.urgency);
+        if skipped_delays != SkippedDelays::None {
+            HelperRequest { skipped_delays, ..request.clone() }.store(&state)?;
         }
         return Err(at_work(&request));
     }

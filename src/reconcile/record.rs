@@ -95,7 +95,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     record.left = left_running(old, &record, deployment);
     deployment.stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut record));
     // The repository paths in use stay if git's compose files do not resolve.
-    if deployment.stacks.target_problem.is_none() {
+    if deployment.stacks.resolve_error.is_none() {
         record.paths = deployment.stacks.paths();
         // Some files of the working tree are not at the target, so the old paths are still in use.
         if !deployment.unmoved.0.is_empty() {

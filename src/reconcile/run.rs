@@ -344,9 +344,9 @@ impl Run {
         }
         // The rest is the beginning of a run. Register the configured secrets before any output.
         secrets::know(of_service(service));
-        let duty = HelperTask::of(cx.clients, cx.config, name);
+        let task = HelperTask::of(cx.clients, cx.config, name);
         if let Some(report) = pause::paused(cx, service)?
-            && !duty.map_or(Ok(false), |duty| duty.overrules_pause())?
+            && !task.map_or(Ok(false), |task| task.overrules_pause())?
         {
             return Ok(report);
         }

@@ -69,7 +69,7 @@ pub fn take_over(
     record: &mut Record,
 ) -> Result<(), Problem> {
     // The target does not resolve, so there is nothing to compare the containers with.
-    if stacks.target_problem.is_some() {
+    if stacks.resolve_error.is_some() {
         return Ok(());
     }
     let is_first_record = record.projects.is_empty();

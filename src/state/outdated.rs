@@ -145,7 +145,8 @@ pub(crate) struct LastCheck {
     format: FileFormat<1>,
     pub report: TagReport,
     /// The successors that a notice has named, by service and compose service.
-    pub told: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
+    #[serde(rename = "told")]
+    pub announced: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
 }
 
 impl StateFile for LastCheck {

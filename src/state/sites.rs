@@ -170,8 +170,8 @@ impl KnownSites {
             let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
             message += &format!("; changed in that round: {all}");
         }
-        let ways = BTreeSet::from_iter(changes.into_values().map(String::as_str));
-        let mut advice = Vec::from_iter(ways);
+        let ways_back = BTreeSet::from_iter(changes.into_values().map(String::as_str));
+        let mut advice = Vec::from_iter(ways_back);
         advice.push("or push a fix; each run asks again");
         let advice = advice.join("; ");
         Some(Problem::engine(SITE_LOST.cause(), message, advice.trim_start_matches("or ")))

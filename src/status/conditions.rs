@@ -139,11 +139,11 @@ impl Conditions {
     pub fn beside(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for condition in self.0.iter().filter(|it| it.urgency != Urgency::Intended) {
-            if let Some((way, name)) = condition.next_command.zip(condition.service.as_ref())
+            if let Some((next, name)) = condition.next_command.zip(condition.service.as_ref())
                 && text.contains(name)
-                && condition.resolution.contains(way.command(name).trim_end_matches('`'))
+                && condition.resolution.contains(next.command(name).trim_end_matches('`'))
             {
-                text = way.leave_out(&text, name);
+                text = next.leave_out(&text, name);
             }
         }
         text

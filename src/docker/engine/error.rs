@@ -72,7 +72,7 @@ impl EngineError {
 
     /// Returns advice for the operator.
     pub fn way_out(&self) -> String {
-        let way = match self {
+        let advice = match self {
             EngineError::BadHost(_) => "name a socket, as in unix:///var/run/docker.sock",
             EngineError::NotRunning(socket) if container::is_inside() && !socket.exists() => {
                 "mount its socket into renew's container, as with `-v /var/run/docker.sock:/var/run/docker.sock`"
@@ -87,14 +87,14 @@ impl EngineError {
             }
             EngineError::Cancelled => "run it again: the next run continues the work",
             EngineError::Refused { message, .. } => {
-                return diagnose(message).map_or_else(|| SEE_LOG.to_owned(), |(_, way)| way);
+                return diagnose(message).map_or_else(|| SEE_LOG.to_owned(), |(_, advice)| advice);
             }
             EngineError::Unexpected { .. } => {
                 "see which engine listens there with `docker version`; renew works with docker \
                  20.10 and later"
             }
         };
-        way.to_owned()
+        advice.to_owned()
     }
 }
 

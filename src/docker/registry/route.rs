@@ -173,12 +173,12 @@ impl Routes {
         let mut failure = HttpError::Tls("no connection to it is permitted".to_owned());
         let clock = SystemClock::default();
         let began = clock.monotonic();
-        let mut ways = self.ways(site, verification)?.into_iter().peekable();
-        while let Some((scheme, trust)) = ways.next() {
+        let mut attempts = self.attempts(site, verification)?.into_iter().peekable();
+        while let Some((scheme, trust)) = attempts.next() {
             let route = Route { scheme, client: Client::tcp(&trust, Via::Environment)? };
             // All routes share the request's time. One that may hang leaves a third for the next.
             let left = request.timeout.saturating_sub(clock.monotonic().saturating_sub(began));
-            let others = insecure && ways.peek().is_some();
+            let others = insecure && attempts.peek().is_some();
             let timeout = if others { left * 2 / 3 } else { left };
             match route.send(site, &Request { timeout, ..request.clone() }) {
                 Ok(answer) => {
@@ -220,34 +220,34 @@ impl Routes {
         }
     }
 
-    /// The permitted ways, the best first. As docker does: with certificates from its own folder
+    /// The schemes and certificates to try, the best first. As docker does: with certificates from its own folder
     /// and the system's, and for insecure registries without any, then over plain http.
-    fn ways(
+    fn attempts(
         &self,
         site: &Site,
         verification: Verification,
     ) -> Result<Vec<(Scheme, TlsTrust)>, HttpError> {
-        let mut ways = Vec::new();
+        let mut attempts = Vec::new();
         if site.scheme == Some(Scheme::Http) && self.mirrors.contains(site) {
             // The engine is configured to use plain http for this mirror.
-            ways.push((Scheme::Http, TlsTrust::Public));
+            attempts.push((Scheme::Http, TlsTrust::Public));
         } else if verification == Verification::Waived {
-            ways.push((Scheme::Https, TlsTrust::Anyone));
-            ways.push((Scheme::Http, TlsTrust::Public));
+            attempts.push((Scheme::Https, TlsTrust::Anyone));
+            attempts.push((Scheme::Http, TlsTrust::Public));
         } else {
             let system = crate::sys::net::http::authorities(&self.config.system_roots);
             let mut files = self.own_certificates(site)?;
             if files.is_empty() {
-                ways.push((Scheme::Https, TlsTrust::Public));
-                ways.extend(system.map(|file| (Scheme::Https, TlsTrust::Only(vec![file]))));
+                attempts.push((Scheme::Https, TlsTrust::Public));
+                attempts.extend(system.map(|file| (Scheme::Https, TlsTrust::Only(vec![file]))));
             } else {
                 files.extend(system);
-                ways.push((Scheme::Https, TlsTrust::Only(files)));
-                ways.push((Scheme::Https, TlsTrust::Public));
+                attempts.push((Scheme::Https, TlsTrust::Only(files)));
+                attempts.push((Scheme::Https, TlsTrust::Public));
             }
         }
-        ways.retain(|(offered, _)| site.scheme.is_none_or(|wanted| *offered == wanted));
-        Ok(ways)
+        attempts.retain(|(offered, _)| site.scheme.is_none_or(|wanted| *offered == wanted));
+        Ok(attempts)
     }
 
     /// The certificate authorities that docker keeps for this registry.
@@ -297,8 +297,8 @@ mod tests {
             ["localhost.example", "127.0.0.1.example:5000", "a.localhost", "127.1", "0.0.0.0"]
         {
             let site = Site::new(name);
-            let ways = routes.ways(&site, routes.verification_for(&site)).unwrap();
-            assert!(matches!(ways.as_slice(), [(Scheme::Https, TlsTrust::Public)]), "{name}");
+            let attempts = routes.attempts(&site, routes.verification_for(&site)).unwrap();
+            assert!(matches!(attempts.as_slice(), [(Scheme::Https, TlsTrust::Public)]), "{name}");
         }
     }
 }

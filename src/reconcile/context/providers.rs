@@ -103,7 +103,7 @@ impl Context<'_> {
             resources.extend(containers_of(stack.model()));
         }
         resources.extend(
-            stacks.ok().is_none_or(|it| it.target_problem.is_some()).then(|| UNRESOLVED.to_owned()),
+            stacks.ok().is_none_or(|it| it.resolve_error.is_some()).then(|| UNRESOLVED.to_owned()),
         );
         let provides = resources.contains(resource);
         self.provided.borrow_mut().insert(service.name.to_string(), resources);

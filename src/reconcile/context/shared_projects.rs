@@ -243,7 +243,7 @@ fn declared_twice(key: &ServiceKey, owner: &str, name: &str) -> Problem {
 
 /// Returns the compose services of all profiles. Fails while the target does not resolve.
 fn names(stacks: &Stacks) -> Result<NamesByProject, String> {
-    if let Some(problem) = &stacks.target_problem {
+    if let Some(problem) = &stacks.resolve_error {
         return Err(format!("a stack does not resolve ({})", problem.cause));
     }
     let mut names = NamesByProject::new();

@@ -202,8 +202,8 @@ pub fn stacks_of(cx: &Context<'_>, other: &Service) -> DeclaredStacks {
         return Arc::clone(known);
     }
     let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients);
-    // `target_problem` means that the commit does not resolve, and older models stand in for it.
-    let stacks = stacks.ok().filter(|stacks| stacks.target_problem.is_none());
+    // Older models stand in for a commit that does not resolve.
+    let stacks = stacks.ok().filter(|stacks| stacks.resolve_error.is_none());
     let stacks = Arc::new(stacks.map(|stacks| stacks.list).ok_or_else(|| text_of(cx, other)));
     cx.declared.borrow_mut().insert(name.to_owned(), Arc::clone(&stacks));
     stacks

@@ -36,7 +36,7 @@ pub(crate) struct RunTriggers {
     containers: Vec<(ContainerId, State, u64, Option<HealthStatus>)>,
     record_written_at: Option<DateTime<Utc>>,
     head: Option<(String, String)>,
-    haste: SkippedDelays,
+    skipped_delays: SkippedDelays,
 }
 
 impl<'a> HelperTask<'a> {
@@ -50,8 +50,8 @@ impl<'a> HelperTask<'a> {
         Some(HelperTask { clients, config, service, key, state: StateDir::at(&config.state_dir) })
     }
 
-    pub fn haste(&self) -> SkippedDelays {
-        HelperRequest::stored(&self.state).map(|request| request.haste).unwrap_or_default()
+    pub fn skipped_delays(&self) -> SkippedDelays {
+        HelperRequest::stored(&self.state).map(|request| request.skipped_delays).unwrap_or_default()
     }
 
     /// Inspects the containers of renew's own compose service.
@@ -73,7 +73,7 @@ impl<'a> HelperTask<'a> {
                 .collect(),
             record_written_at: self.state.last_written(self.service),
             head: commits::head(&self.state),
-            haste: self.haste(),
+            skipped_delays: self.skipped_delays(),
         })
     }
 
@@ -148,10 +148,14 @@ impl<'a> HelperTask<'a> {
     }
 
     /// Notes that a run has taken place, which has used up its `haste`.
-    pub fn answer(&self, haste: SkippedDelays) -> Result<(), Problem> {
+    pub fn answer(&self, skipped_delays: SkippedDelays) -> Result<(), Problem> {
         let Some(request) = HelperRequest::stored(&self.state) else { return Ok(()) };
-        let haste = if request.haste == haste { SkippedDelays::None } else { request.haste };
-        let answered = HelperRequest { is_answered: true, haste, ..request.clone() };
+        let skipped_delays = if request.skipped_delays == skipped_delays {
+            SkippedDelays::None
+        } else {
+            request.skipped_delays
+        };
+        let answered = HelperRequest { is_answered: true, skipped_delays, ..request.clone() };
         if answered == request { Ok(()) } else { answered.store(&self.state) }
     }
 

@@ -98,7 +98,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let scope = RunScope::preview(cx, service);
     let (mut target, mut record) = resolve_only(scope)?;
     // The commit does not resolve, and the stacks are only those of an earlier run.
-    if let Some(problem) = &target.stacks.target_problem {
+    if let Some(problem) = &target.stacks.resolve_error {
         return Err(problem.clone());
     }
     let service = Arc::clone(&target.service);

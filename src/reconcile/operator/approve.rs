@@ -53,7 +53,7 @@ fn store(
     let lock = cx.state.lock_between_ticks(name)?;
     let (mut target, resolved) = resolve_only(scope)?;
     // The commit does not resolve, and the stacks are only those of an earlier run.
-    if let Some(problem) = &target.stacks.target_problem {
+    if let Some(problem) = &target.stacks.resolve_error {
         return Err(problem.clone());
     }
     let service = Arc::clone(&target.service);

@@ -154,7 +154,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     secrets::know(of_service(service));
     let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients)?;
     // The commit does not resolve, and the stacks are only those of an earlier run.
-    if let Some(problem) = stacks.target_problem {
+    if let Some(problem) = stacks.resolve_error {
         return Err(problem.without_secrets());
     }
     let blocks = stacks.settings.as_ref().map_or(&[][..], |it| &it.blocks);

@@ -27,14 +27,14 @@ use crate::sys::sha256::sha256;
 /// description must never keep the runs from their work.
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
-    let duties = cx.config.here().map(|it| (it.name.as_str(), duty(it))).into_map();
+    let modes = cx.config.here().map(|it| (it.name.as_str(), mode_of(it))).into_map();
     let stored = Head::load(&cx.state, &cx.config.path);
     let unnamed = unnamed(cx, newest, stored.as_ref());
     // The stored head is still right if the commit, its refusal, the name clashes and the duty of
     // each service are the same.
     if let Some(stored) = stored
         && (&stored.commit, &stored.refusal, &stored.unnamed) == (&newest.id, &refusal, &unnamed)
-        && stored.services.iter().map(|(name, it)| (name.as_str(), it.duty)).eq(duties)
+        && stored.services.iter().map(|(name, it)| (name.as_str(), it.mode)).eq(modes)
     {
         return Arc::new(stored);
     }
@@ -68,7 +68,7 @@ fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnam
 }
 
 /// What renew does with a service. A leaving service is one whose folder has left git.
-fn duty(service: &Service) -> ServiceMode {
+fn mode_of(service: &Service) -> ServiceMode {
     if service.is_observed() {
         ServiceMode::Observe
     } else if service.is_leaving() {
@@ -100,7 +100,7 @@ fn describe(cx: &Context<'_>, newest: &Commit, refusal: Option<String>) -> Head 
     let services = cx.config.here().map(|service| {
         let files = compose_files(cx, service).unwrap_or_else(|| newest.tree.clone());
         let layout = format!("{:.16}", sha256(&format!("{settings} {files}")));
-        (service.name.to_string(), HeadService { duty: duty(service), layout })
+        (service.name.to_string(), HeadService { mode: mode_of(service), layout })
     });
     Head {
         commit: newest.id.clone(),

@@ -42,8 +42,8 @@ pub fn still_accepted(
     observation: &Observation,
     unplanned_refusals: Vec<Danger>,
 ) -> BTreeSet<String> {
-    // If the commit does not resolve (`target_problem`), its refusals are unknown, so all stay.
-    if record.accepted.is_empty() || stacks.target_problem.is_some() {
+    // If the commit does not resolve, its refusals are unknown, so all stay.
+    if record.accepted.is_empty() || stacks.resolve_error.is_some() {
         return record.accepted.clone();
     }
     // Find the refusals that apply at present. Recorded volumes are matched to the declared ones by

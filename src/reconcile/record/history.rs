@@ -207,7 +207,7 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
 /// ids of the failed images are appended to the commit or request that identifies it. A tag can
 /// move to another bad image without a new commit, and that has to count as a new problem.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
-    let mut problem = report.lasting()?;
+    let mut problem = report.open_problem()?;
     problem.compose_services = headline::troubled(report);
     let target = problem.undone.as_mut().or(problem.request_id.as_mut());
     if let (Some(target), Some(change)) = (target, change) {

@@ -10,7 +10,14 @@ use crate::state::record::consent::ConsentRequest;
 impl ServiceReport {
     /// The open problem that an operator should hear of: the error, the refused changes, or a tag
     /// that moves so often that its image never gets old enough to be deployed.
+    /// For a refusal, `undone` has the ID that accepts it.
     pub fn lasting(&self) -> Option<Lasting> {
+        let problem = self.open_problem()?;
+        Some(Lasting { undone: problem.target().cloned(), ..problem })
+    }
+
+    /// The same with the ID of a request kept apart from the target of a rollback.
+    pub(crate) fn open_problem(&self) -> Option<Lasting> {
         let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
         Some(Lasting { findings, ..self.most_urgent_problem()? })
     }

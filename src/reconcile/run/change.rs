@@ -200,8 +200,8 @@ impl Applying {
             // An earlier `start_first` change may have renamed containers and never created their
             // successors.
             restore_names(scope.cx.clients, &plan.observation);
-            let Todo { actions, turns, .. } = &self.todo;
-            self.todo.orders = overlap::choose(scope, plan, actions, turns, report)?;
+            let Todo { actions, handovers, .. } = &self.todo;
+            self.todo.orders = overlap::choose(scope, plan, actions, handovers, report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
             // Note which containers are healthy, since the change is judged against that. If a
@@ -458,7 +458,7 @@ fn applier<'a>(
         worktree_root: scope.top().to_path_buf(),
         sequence: Sequence::Forward,
         tree: if scope.cx.trusts_tree() { Tree::Mixed } else { Tree::Barred },
-        handovers: &todo.turns,
+        handovers: &todo.handovers,
         orders: &todo.orders,
         extra_networks: &todo.extra_networks,
         gate: plan.gate(scope),

@@ -57,7 +57,7 @@ pub struct Plan {
     pub vetoes: Vetoes,
     /// The handovers, in which one container passes a port, a name or data to another. They are
     /// known once the plan has passed its checks.
-    pub turns: Vec<InnerHandover>,
+    pub handovers: Vec<InnerHandover>,
     /// If this service leaves git: the new compose services of other services that take its place.
     pub(crate) successors: Vec<Successor>,
     /// The files of the working tree that are to be updated: those of the compose services that
@@ -145,12 +145,12 @@ impl SnapshotProspect {
 impl Plan {
     /// Plans the way from an observation to a target. [`Plan::ask_gate`] completes it.
     pub fn draft(scope: RunScope<'_>, target: Target, seen: Observation, record: &Record) -> Self {
-        let (mut vetoes, turns, moving): (Vetoes, _, _) = Default::default();
+        let (mut vetoes, handovers, moving): (Vetoes, _, _) = Default::default();
         // If the commit does not resolve, or the clock cannot tell whether an update window is
         // open, the target allows for that already. The veto (`LeftOut`) only supplies the error.
         // In a rollback, the run that started it has reported that error.
         let unresolved =
-            target.stacks.target_problem.clone().or_else(|| target.clock_problem.clone());
+            target.stacks.resolve_error.clone().or_else(|| target.clock_problem.clone());
         vetoes.add(Source::Resolve, Extent::LeftOut, unresolved.filter(|_| !scope.is_rollback()));
         let gate = GateMemory::new(record.local_url_answered.clone());
         let snapshot = SnapshotProspect::new(scope, record, &seen);
@@ -161,7 +161,7 @@ impl Plan {
             actions,
             gate,
             vetoes,
-            turns,
+            handovers,
             successors: Vec::new(),
             moving,
             kept_files: KeptFiles::default(),

@@ -169,7 +169,7 @@ fn add_course(
 ) -> Result<(), Problem> {
     let first = report.notes.len();
     report.notes.extend(forecast::foresee(scope, plan));
-    overlap::choose(scope, plan, &plan.actions, &plan.turns, report)?;
+    overlap::choose(scope, plan, &plan.actions, &plan.handovers, report)?;
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     report.notes.extend(sites::foresee(scope, plan, record)?);

@@ -344,11 +344,11 @@ fn held_to(
     }
     let proxies = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
     sites.retain(|(service, named)| {
-        let ways = proxies.endpoints_for(named, None);
+        let endpoints = proxies.endpoints_for(named, None);
         let is_concerned = service == scope.name() && is_changed(named)
-            || ways.iter().any(|way| changed_proxies.contains(&way.proxy.key()))
+            || endpoints.iter().any(|endpoint| changed_proxies.contains(&endpoint.proxy.key()))
             || logins::guards(logins, &changed_logins, named);
-        is_concerned && !ways.is_empty() && !proxies.is_at_rest(named)
+        is_concerned && !endpoints.is_empty() && !proxies.is_at_rest(named)
     });
     Ok(Some((proxies, sites)))
 }

@@ -150,13 +150,12 @@ impl Target {
             |problem| encrypted_env::explain(scope, missing_file::explain(scope, record, problem));
         let stacks = Stacks::resolve(service, &cx.resolver, &cx.state, scope.lock, cx.clients);
         let mut stacks = stacks.map_err(explain)?;
-        // `target_problem` is the error if the commit does not resolve and older models are used.
-        stacks.target_problem = stacks.target_problem.map(explain);
+        stacks.resolve_error = stacks.resolve_error.map(explain);
         let service = &Arc::new(settings::adopt(scope, &stacks, record));
         let scope = scope.with(service);
         let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
         mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
-        if let Some(problem) = stacks.target_problem.as_ref().filter(|_| record.projects.is_empty())
+        if let Some(problem) = stacks.resolve_error.as_ref().filter(|_| record.projects.is_empty())
         {
             return Err(problem.clone());
         }

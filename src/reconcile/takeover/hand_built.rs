@@ -41,7 +41,7 @@ pub fn note(
     record: &mut Record,
 ) -> Result<(), Problem> {
     // The target does not resolve, so its recipes are unknown.
-    if stacks.target_problem.is_some() {
+    if stacks.resolve_error.is_some() {
         return Ok(());
     }
     let sources = Sources::of(stacks, service);

@@ -149,15 +149,15 @@ impl Poll<'_> {
     }
 
     /// Says how the compose services fare whose failure was `told`, now that none is unhealthy.
-    fn recovery(&self, record: &Record, told: &BTreeSet<String>) -> Checks {
+    fn recovery(&self, record: &Record, reported: &BTreeSet<String>) -> Checks {
         let own = self.containers.iter().filter(|it| record.service(&it.key()).is_some());
         let is = |name: &String, wanted: &[Health]| {
             own.clone()
                 .any(|it| it.compose_service == *name && wanted.contains(&as_listed(record, it)))
         };
-        if told.iter().any(|name| is(name, &[Health::Starting])) {
+        if reported.iter().any(|name| is(name, &[Health::Starting])) {
             Checks::Starting
-        } else if told.iter().all(|name| is(name, &[Health::Healthy, Health::Running])) {
+        } else if reported.iter().all(|name| is(name, &[Health::Healthy, Health::Running])) {
             Checks::Passing
         } else {
             Checks::Gone

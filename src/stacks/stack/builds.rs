@@ -48,7 +48,7 @@ impl<'s> Sources<'s> {
             for (name, recipe) in &stack.resolved.recipes {
                 let Some(declared) = stack.model().service(name) else { continue };
                 let Some(section) = Section::of(declared) else { continue };
-                let builder = match stacks.target_problem {
+                let builder = match stacks.resolve_error {
                     // The commit to deploy does not resolve, and this recipe is from an earlier
                     // one. renew must not build from that.
                     Some(_) => Builder::Operator,

@@ -52,7 +52,7 @@ pub fn read_desired(
             if own::is_observed(service, stack) { &Changes::Observed } else { permission };
         let mut declared = declared_stack(stack, service, top, permission);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
-        if stacks.target_problem.is_some() {
+        if stacks.resolve_error.is_some() {
             // The target commit does not resolve, so this is an earlier model. Its unset variables
             // do not matter: nothing new starts from it, and the target may set them.
             declared.blanks.clear();

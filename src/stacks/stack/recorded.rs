@@ -104,14 +104,14 @@ impl Stacks {
                 }
             }
         }
-        let Stacks { env, target_problem, renamed, .. } = self;
-        let (env, target_problem, renamed) = (env.clone(), target_problem.clone(), renamed.clone());
+        let Stacks { env, resolve_error, renamed, .. } = self;
+        let (env, resolve_error, renamed) = (env.clone(), resolve_error.clone(), renamed.clone());
         // The limits on access to the host must let the service use its recorded resources.
         let contained = self.contained.as_ref().map(|contained| contained.healing(&list));
         Stacks {
             list,
             env,
-            target_problem,
+            resolve_error,
             renamed,
             contained,
             leaving: self.leaving.clone(),

@@ -31,7 +31,7 @@ pub fn respell(
     desired: &Desired,
 ) -> Result<(), Problem> {
     // The commit does not resolve, so `stacks` has earlier models, which may be spelt the old way.
-    if stacks.target_problem.is_some() {
+    if stacks.resolve_error.is_some() {
         return Ok(());
     }
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {

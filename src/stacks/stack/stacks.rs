@@ -47,7 +47,7 @@ pub struct Stacks {
     pub env: Env,
     /// The reason why the *target*, the commit to deploy, cannot be used. If a stack does not
     /// resolve, `list` has its last resolved model. An error in `x-renew` is noted here too.
-    pub target_problem: Option<Problem>,
+    pub resolve_error: Option<Problem>,
     /// Recorded projects that the target renames. Each old name has a stack without services at the
     /// end of `list`.
     pub renamed: Vec<Renamed>,
@@ -65,7 +65,7 @@ impl Stacks {
         Stacks {
             list,
             env,
-            target_problem: None,
+            resolve_error: None,
             renamed: Vec::new(),
             contained: None,
             leaving: None,
@@ -93,14 +93,14 @@ impl Stacks {
         let mut list = Vec::new();
         // Get the secret variables, from the env file or `env_command`. If that fails, go on with
         // the earlier models, so that containers can still be healed.
-        let (env, mut target_problem) = match env_of(service, resolver, clients) {
+        let (env, mut resolve_error) = match env_of(service, resolver, clients) {
             Ok(env) => (env, None),
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             Err(problem) => (Env::Lost, Some(problem)),
         };
         let target = TargetFiles::find(service, resolver, state);
         // A problem that keeps every stack from resolving, so that compose need not be tried.
-        let obstacle = target_problem.clone().or(target.problem.clone());
+        let obstacle = resolve_error.clone().or(target.problem.clone());
         let now = clients.clock.now();
         for (index, files) in target.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, base);
@@ -143,17 +143,17 @@ impl Stacks {
                         Some((spec, last))
                     });
                     let Some(last) = last else { return Err(problem) };
-                    target_problem = Some(problem);
+                    resolve_error = Some(problem);
                     last
                 }
             };
             list.push(Stack::with_hashed_inputs(spec, resolved));
         }
-        if target_problem.is_none() {
+        if resolve_error.is_none() {
             // Remember which compose files the target has, so that the next run need not ask git.
             target.store(state, lock);
         }
-        Stacks { target_problem, ..Stacks::new(list, env) }
+        Stacks { resolve_error, ..Stacks::new(list, env) }
             .with_rules(service, resolver, state, clients)
     }
 
@@ -179,14 +179,14 @@ impl Stacks {
                 clients,
             )?;
         }
-        if self.target_problem.is_none() {
+        if self.resolve_error.is_none() {
             let settings = DeclaredSettings::read(
                 service,
                 &Vec::from_iter(self.list.iter().map(|it| it.declaration(git.top()))),
                 || state.record(service.name.as_str()).unwrap_or_default(),
             );
-            self.target_problem = settings.problem();
-            self.settings = self.target_problem.is_none().then_some(settings);
+            self.resolve_error = settings.problem();
+            self.settings = self.resolve_error.is_none().then_some(settings);
         }
         self.keep_secret(git.top(), git.top());
         Ok(self)
@@ -332,7 +332,7 @@ impl Stacks {
     /// Says what keeps the target from being used: its `x-renew` settings, the secret env file or
     /// the stack itself. `None` if nothing does.
     pub(crate) fn unusable(&self) -> Option<Unusable> {
-        if self.target_problem.as_ref()?.cause == Cause::StackSettings {
+        if self.resolve_error.as_ref()?.cause == Cause::StackSettings {
             return Some(Unusable::Settings);
         }
         Some(if self.env.is_lost() { Unusable::EnvFile } else { Unusable::Stack })

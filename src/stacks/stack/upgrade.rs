@@ -33,7 +33,7 @@ pub struct PresentService<'k> {
 /// Completes the old entries of a record from the target. Does nothing if the target does not
 /// resolve, because the last resolved model may come from an earlier version too.
 pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
-    if stacks.target_problem.is_some() {
+    if stacks.resolve_error.is_some() {
         return;
     }
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {

@@ -52,7 +52,8 @@ pub(crate) struct Unnamed {
 /// One service at the head.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct HeadService {
-    pub duty: ServiceMode,
+    #[serde(rename = "duty")]
+    pub mode: ServiceMode,
     /// A hash of what the commit decides about it outside the footprints of its stacks: which compose
     /// files it has, and its settings.
     pub layout: String,
@@ -103,7 +104,7 @@ impl Head {
 
     /// Returns true if a `service` is only observed.
     pub fn observes(&self, service: &str) -> bool {
-        self.services.get(service).is_some_and(|it| it.duty == ServiceMode::Observe)
+        self.services.get(service).is_some_and(|it| it.mode == ServiceMode::Observe)
     }
 
     /// Returns true if a `service` has the same mode and files here as when it was `compared`.

@@ -24,7 +24,8 @@ pub(crate) struct HelperRequest {
     pub tries: u32,
     /// The start of the last of them.
     pub at: DateTime<Utc>,
-    pub haste: SkippedDelays,
+    #[serde(rename = "haste")]
+    pub skipped_delays: SkippedDelays,
     /// True if the helper has made its runs, which have reported their own errors.
     pub is_answered: bool,
 }
@@ -86,7 +87,7 @@ mod tests {
             container: "renew-helper".to_owned(),
             work: "0f".to_owned(),
             tries: 2,
-            haste: SkippedDelays::BackOffAndWindows,
+            skipped_delays: SkippedDelays::BackOffAndWindows,
             ..HelperRequest::default()
         };
         request.store(&state).unwrap();

@@ -36,23 +36,23 @@ pub(crate) fn announce_outdated(config: &Config, report: TagReport) -> Result<()
 /// Returns the entries with a successor that was not told, and notes them as told. What was told of an
 /// unknown image stays, or it would be news again after each outage of its registry.
 fn take_news<'r>(last: &mut LastCheck, report: &'r TagReport) -> Vec<&'r TagEntry> {
-    for (service, told) in &mut last.told {
-        told.retain(|name, _| {
+    for (service, announced) in &mut last.announced {
+        announced.retain(|name, _| {
             let mut own = report.images.iter().filter(|it| it.service == *service);
             own.any(|it| {
                 it.state != TagState::Current && [name.as_str(), ""].contains(&&*it.compose_service)
             })
         });
     }
-    last.told.retain(|_, told| !told.is_empty());
+    last.announced.retain(|_, announced| !announced.is_empty());
     let mut news = Vec::new();
     for entry in report.with(TagState::Outdated) {
-        let of_service = last.told.entry(entry.service.clone()).or_default();
-        let told: &mut BTreeSet<String> =
+        let of_service = last.announced.entry(entry.service.clone()).or_default();
+        let announced: &mut BTreeSet<String> =
             of_service.entry(entry.compose_service.clone()).or_default();
-        let n_told = told.len();
-        told.extend(entry.successors().into_iter().map(str::to_owned));
-        news.extend((told.len() > n_told).then_some(entry));
+        let n_announced = announced.len();
+        announced.extend(entry.successors().into_iter().map(str::to_owned));
+        news.extend((announced.len() > n_announced).then_some(entry));
     }
     news
 }
@@ -84,10 +84,14 @@ mod tests {
         let unread =
             TagEntry { state: TagState::Unknown, compose_service: String::new(), ..first.clone() };
         let newer = TagEntry { newest: Some("18.2".to_owned()), ..first.clone() };
-        let told = "shop/db 17.2 -> 17.5 or 18.2. `renew outdated` lists all";
-        for (entry, expected) in
-            [(&first, None), (&unread, None), (&first, None), (&newer, Some(told)), (&newer, None)]
-        {
+        let announced = "shop/db 17.2 -> 17.5 or 18.2. `renew outdated` lists all";
+        for (entry, expected) in [
+            (&first, None),
+            (&unread, None),
+            (&first, None),
+            (&newer, Some(announced)),
+            (&newer, None),
+        ] {
             report.images = vec![entry.clone()];
             assert_eq!(message(&take_news(&mut last, &report)).as_deref(), expected);
         }

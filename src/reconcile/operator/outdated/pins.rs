@@ -30,7 +30,7 @@ pub struct Pin {
 pub fn of(cx: &Context<'_>, service: &Service) -> Vec<(TagEntry, Option<Pin>)> {
     secrets::know(of_service(service));
     let resolved = Stacks::resolve(service, &cx.resolver, &cx.state, None, cx.clients);
-    let stacks = match resolved.and_then(|mut it| it.target_problem.take().map_or(Ok(it), Err)) {
+    let stacks = match resolved.and_then(|mut it| it.resolve_error.take().map_or(Ok(it), Err)) {
         Ok(stacks) => stacks.list,
         Err(problem) => {
             let reason = Some(problem.without_secrets().to_string());

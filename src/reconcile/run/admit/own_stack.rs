@@ -69,13 +69,13 @@ pub fn admit(
     let Some(key) = key_in(scope, plan) else { return Ok(()) };
     let cx = scope.cx;
     let actions = blocked::expected(scope, plan, tried)?;
-    if let Some(duty) = HelperTask::of(cx.clients, cx.config, scope.name()) {
+    if let Some(task) = HelperTask::of(cx.clients, cx.config, scope.name()) {
         if actions.iter().any(|action| action.belongs_to(&key)) {
-            return prepare(scope, &duty, plan, record, &key, wait);
+            return prepare(scope, &task, plan, record, &key, wait);
         }
         // Any change ends the probation of the one before.
         let comparison = Comparison::new(plan, record);
-        if duty.is_on_probation(record) && actions.iter().any(|it| comparison.is_change(it)) {
+        if task.is_on_probation(record) && actions.iter().any(|it| comparison.is_change(it)) {
             return Err(helper::skip("its other changes wait for the end of the probation").into());
         }
         return Ok(());
@@ -95,24 +95,24 @@ pub fn admit(
 /// Runs in the helper, before an action on renew's container.
 fn prepare(
     scope: RunScope<'_>,
-    duty: &HelperTask<'_>,
+    task: &HelperTask<'_>,
     plan: &Plan,
     record: &Record,
     key: &ServiceKey,
     wait: &mut LockWait,
 ) -> Resumable<()> {
     let cx = scope.cx;
-    if !scope.is_rollback() && duty.is_stopped_by_person(record, &duty.containers()?) {
+    if !scope.is_rollback() && task.is_stopped_by_person(record, &task.containers()?) {
         return Err(helper::skip("somebody has stopped its container").into());
     }
     // A rollback does not wait for the changes of a daemon that has failed.
     if plan.target.undoes_failure(key) {
-        return Ok(duty.restore_state()?);
+        return Ok(task.restore_state()?);
     }
     if RunningChange::all(&cx.state).iter().any(|(service, _)| service != scope.name()) {
         cx.clients.show(Doing::new(Phase::Checking, "that the changes of other stacks have ended"));
         let patience = cx.config.here().map(Service::longest_wait).max().unwrap_or_default();
         wait.retry(patience, cx.clients.clock, &cx.clients.cancel)?;
     }
-    Ok(duty.copy_state()?)
+    Ok(task.copy_state()?)
 }

@@ -37,9 +37,10 @@ pub fn line_up_turns(scope: RunScope<'_>, plan: &mut Plan, tried: &[Action]) {
     // each change that waits. A handover is called a turn, and its receiving side the taker.
     let (remaining, effective) = (plan.remaining(tried), &plan.target.effective_stacks().list);
     let declared: &[Stack] = if scope.is_rollback() { &[] } else { &plan.target.stacks.list };
-    plan.turns = inner_handovers(effective, declared, &plan.observation, &remaining);
+    plan.handovers = inner_handovers(effective, declared, &plan.observation, &remaining);
     // If the plan puts a taker off until a later run, its giver keeps the resource until then.
-    let (later, now): (Vec<_>, Vec<_>) = plan.turns.iter().cloned().partition(|it| it.taker_waits);
+    let (later, now): (Vec<_>, Vec<_>) =
+        plan.handovers.iter().cloned().partition(|it| it.taker_waits);
     let waiting_takers = later.iter().map(|turn| turn.taker.clone()).collect();
     plan.vetoes.add_services(Source::Delay, unready(&later, &waiting_takers));
     // A rollback restores each side of a handover even if the other side is blocked.

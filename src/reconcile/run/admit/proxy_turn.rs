@@ -215,10 +215,10 @@ fn turn_of(
     }
     let found = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
     for (service, named) in sites {
-        let ways = found.endpoints_for(&named, None);
+        let endpoints = found.endpoints_for(&named, None);
         // A proxy that is down has no ports.
-        if ways.is_empty() && !proxies.is_empty()
-            || ways.iter().any(|way| proxies.contains(&way.proxy.key()))
+        if endpoints.is_empty() && !proxies.is_empty()
+            || endpoints.iter().any(|endpoint| proxies.contains(&endpoint.proxy.key()))
             || logins::guards(&logins, &changed_logins, &named)
         {
             turn.serves.insert(service);

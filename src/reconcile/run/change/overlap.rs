@@ -18,7 +18,7 @@ pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
     actions: &[Action],
-    turns: &[InnerHandover],
+    handovers: &[InnerHandover],
     report: &mut ServiceReport,
 ) -> Result<Overlaps, Problem> {
     let check = OverlapCheck {
@@ -27,7 +27,7 @@ pub fn choose(
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),
         observation: &plan.observation,
-        handovers: turns,
+        handovers,
         stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;

@@ -24,7 +24,7 @@ pub struct Todo {
     pub actions: Vec<Action>,
     pub unmoved: Unmoved,
     /// The handovers, in which one action takes a port, a name, an address or data from another.
-    pub turns: Vec<InnerHandover>,
+    pub handovers: Vec<InnerHandover>,
     /// Whether each `start_first` change starts first or has to stop first. Empty until the apply
     /// begins.
     pub orders: Overlaps,
@@ -57,6 +57,6 @@ impl Todo {
                 notes.push(format!("{name} waits for files that cannot be updated yet"));
             }
         }
-        Todo { actions, unmoved, turns: plan.turns.clone(), ..Todo::default() }
+        Todo { actions, unmoved, handovers: plan.handovers.clone(), ..Todo::default() }
     }
 }

@@ -67,7 +67,7 @@ pub fn note(
 ) {
     // If the env file could not be read, as when a vault does not answer, the stacks have not
     // resolved for a reason that says nothing about the commit.
-    let unresolved = plan.target.stacks.target_problem.as_ref().map(|problem| &problem.cause);
+    let unresolved = plan.target.stacks.resolve_error.as_ref().map(|problem| &problem.cause);
     if matches!(unresolved, Some(Cause::EnvCommand | Cause::EnvFileChanging)) {
         return;
     }
@@ -143,9 +143,7 @@ impl Ending<'_> {
             release: self.record.release,
             declarations: declarations(self.record),
             accepted: self.record.accepted.clone(),
-            // The position of the whole service. `target_problem` is the reason why the commit does
-            // not resolve.
-            of_all: target.stacks.target_problem.as_ref().or(unexplained).map(Position::failed),
+            of_all: target.stacks.resolve_error.as_ref().or(unexplained).map(Position::failed),
             positions: positions.into_iter().collect(),
             orphans,
             orphans_with_volume: super::orphans::with_volume(self.plan),
@@ -240,7 +238,7 @@ impl Ending<'_> {
         let head = cx.head.as_ref().filter(|head| head.tree == cx.target.tree)?;
         let layout = head.services.get(self.scope.name())?.layout.clone();
         let footprints = stacks.list.iter().map(|stack| stack.resolved.footprint.sha256.clone());
-        stacks.target_problem.is_none().then(|| Basis { layout, footprints: footprints.collect() })
+        stacks.resolve_error.is_none().then(|| Basis { layout, footprints: footprints.collect() })
     }
 
     fn position(&self, action: &Action) -> Position {

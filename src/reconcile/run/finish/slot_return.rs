@@ -98,7 +98,7 @@ fn progress(
         let hides_failure = record.hold.is_some()
             || applied.blocked.contains_key(&key)
             || is_put_off(plan, &key) && ever_failed.contains_key(&key)
-            || target.stacks.target_problem.is_some();
+            || target.stacks.resolve_error.is_some();
         // The change also stays open if it went back with another failure, if it has begun and is
         // not known to be good (an attempt), or if its containers are unwell.
         if journal.kept.is_some() && hides_failure

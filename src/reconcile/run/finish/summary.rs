@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use super::{dependents, failures, questions, slot_return};
+use super::{dependents, failures, slot_return, wait_report};
 use crate::decide::answers::Health;
 use crate::decide::plan::{self, ContainerFact, Definition, Registry, ServiceKey};
 use crate::docker::engine::Container;
@@ -45,7 +45,7 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
     }
     // If the target does not resolve, the stacks are those of an earlier commit, and their values
     // say nothing about the target.
-    if target.stacks.target_problem.is_none() {
+    if target.stacks.resolve_error.is_none() {
         warn_of_values(scope, target, &mut report);
     }
     report.notes.extend(settings::note(scope, record));
@@ -170,7 +170,7 @@ pub fn finish(
     }
     if let Some(remarks) = &mut report.remarks {
         remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
-        remarks.wait_report = questions::after_run(scope, plan, record, applied);
+        remarks.wait_report = wait_report::after_run(scope, plan, record, applied);
         report.notes.extend(remarks.wait_report.notes(scope.name(), &plan.actions));
     }
     if !scope.is_rollback() {
@@ -277,7 +277,7 @@ fn belongs_to_another_service(scope: RunScope<'_>, key: &ServiceKey) -> bool {
 fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
     // The run keeps to the commit of the release if the target does not resolve, or a rollback by
     // hand holds the service.
-    let stays = target.stacks.target_problem.is_some() || record.hold.is_some();
+    let stays = target.stacks.resolve_error.is_some() || record.hold.is_some();
     let mut baseline = Baseline {
         from: if record.is_release() { record.commit.clone() } else { String::new() },
         commit: if stays { record.commit.clone() } else { scope.cx.target.id.clone() },

@@ -175,8 +175,8 @@ impl Review<'_> {
         }
         // The helper that has updated renew's container also watches the state.
         if let Some(own) = own::key().filter(|own| self.probation.keys().any(|key| key == *own))
-            && let Some(duty) = HelperTask::of(clients, self.scope.cx.config, self.scope.name())
-            && let Some(message) = duty.unreadable_state()
+            && let Some(task) = HelperTask::of(clients, self.scope.cx.config, self.scope.name())
+            && let Some(message) = task.unreadable_state()
         {
             faults.entry(own).or_insert((Cause::Unhealthy, message));
         }

@@ -59,7 +59,7 @@ pub fn guard(
     heirs.retain(|it| desired.former_key(&it.key).is_none());
     let drops_any = record.services().any(|(key, _)| !stacks.declares_in(&key));
     let mut dangers = Vec::new();
-    if heirs.is_empty() && !drops_any || stacks.target_problem.is_some() {
+    if heirs.is_empty() && !drops_any || stacks.resolve_error.is_some() {
         return Ok(dangers);
     }
     // The container that an heir follows is older than the round, whose runs can so share one list.

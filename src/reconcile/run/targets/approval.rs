@@ -54,9 +54,9 @@ impl Question {
     ) -> Result<(), Problem> {
         let recorded = &at.observation.record.approvals;
         // There is nothing to review if no setting asks for approval and none is on record, if the
-        // answer is final, or if the commit does not resolve (`target_problem`).
+        // answer is final, or if the commit does not resolve.
         let is_idle = !at.scope.service.asks_approval() && *recorded == Approvals::default();
-        if is_idle || self.stage == Stage::Closed || at.stacks.target_problem.is_some() {
+        if is_idle || self.stage == Stage::Closed || at.stacks.resolve_error.is_some() {
             return Ok(());
         }
         // Start from the earlier approvals that still match what git declares.

@@ -47,8 +47,8 @@ pub fn review(
     let is_under_way =
         given.is_some() && record.attempts.values().flatten().any(|(_, it)| !it.ended);
     // Neither does an inner run (such as a rollback) review anything, nor one whose commit does not
-    // resolve (`target_problem`).
-    if is_idle || is_under_way || scope.is_inner() || target.stacks.target_problem.is_some() {
+    // resolve.
+    if is_idle || is_under_way || scope.is_inner() || target.stacks.resolve_error.is_some() {
         return false;
     }
     let Target { stacks, desired, decision, .. } = target;

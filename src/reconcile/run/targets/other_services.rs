@@ -19,5 +19,5 @@ pub fn resolve(scope: RunScope<'_>, other: &Service) -> Option<(Stacks, Desired)
     secrets::know(of_service(other));
     let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients).ok()?;
     let desired = read_desired(&stacks, other, cx.git.top(), &Changes::Allowed);
-    stacks.target_problem.is_none().then_some((stacks, desired))
+    stacks.resolve_error.is_none().then_some((stacks, desired))
 }

@@ -240,7 +240,7 @@ fn faults(
     created: &BTreeMap<ServiceKey, bool>,
     failed: &BTreeMap<ServiceKey, Problem>,
 ) -> BTreeMap<ServiceKey, Fault> {
-    let Plan { target, turns, .. } = plan;
+    let Plan { target, handovers, .. } = plan;
     let mut faults = BTreeMap::new();
     for (key, problem) in failed.iter().filter(|_| !scope.is_rollback()) {
         if created.contains_key(key) || !record.is_release() && record.service(key).is_none() {
@@ -249,7 +249,7 @@ fn faults(
                 has_run: problem.cause.blame() == Blame::Change,
                 needs: target.dependencies_of(key),
                 // Its dependents, and those that exchange a port, a name or data with it (`turns`).
-                bound: bound_to(&[key.clone()].into(), &target.stacks.depends_on(), turns),
+                bound: bound_to(&[key.clone()].into(), &target.stacks.depends_on(), handovers),
             };
             faults.insert(key.clone(), fault);
         }

@@ -48,7 +48,7 @@ impl DaemonCheck {
         applied: &mut Applied,
     ) -> Resumable<()> {
         let (clients, timeout) = (scope.cx.clients, scope.service.verify.timeout);
-        let Some((duty, key)) =
+        let Some((task, key)) =
             HelperTask::of(clients, scope.cx.config, scope.name()).zip(own::key())
         else {
             return Ok(());
@@ -61,13 +61,13 @@ impl DaemonCheck {
         }
         let since = *self.since.get_or_insert(clients.clock.monotonic());
         // Its restart policy follows every exit, so a container that has exited was stopped on purpose.
-        let Some(daemon) = duty.containers()?.into_iter().find(|it| it.state != State::Exited)
+        let Some(daemon) = task.containers()?.into_iter().find(|it| it.state != State::Exited)
         else {
             let why = format!("{} was stopped on purpose", key.service);
             applied.verdicts.insert(key, Verdict::Undecided(why));
             return Ok(());
         };
-        let message = match (find_fault(scope, &daemon), duty.unreadable_state()) {
+        let message = match (find_fault(scope, &daemon), task.unreadable_state()) {
             (_, Some(unreadable)) => unreadable,
             (None, None) => return Ok(()),
             (Some(fault), None) if clients.clock.monotonic() - since >= timeout => {

@@ -164,8 +164,8 @@ impl SiteCheck {
         let (asked_at, now) = (scope.now(), clients.clock.monotonic());
         let due = Vec::from_iter(open.extract_if(.., |it| it.pace.is_due(now)));
         let replies = side_by_side(&due, |it| {
-            let ways = proxies.endpoints_for(&it.named, it.before().map(|it| &it.proxy));
-            ask_by(ways, &it.named, it.precedent(), timeout)
+            let endpoints = proxies.endpoints_for(&it.named, it.before().map(|it| &it.proxy));
+            ask_by(endpoints, &it.named, it.precedent(), timeout)
         });
         for (watched, mut asked) in due.into_iter().zip(replies) {
             let mut watched = Watched { last_reply: asked.reply, asked_at: now, ..watched };

@@ -51,12 +51,12 @@ pub fn tell(
         let is_changed = |it: &&Move| it.written != Some(Written::Kept) || !is_old(&it.path);
         let written = changes.iter().filter(|it| it.written.is_some() && !is_back(&it.path));
         let staying = Vec::from_iter(written.filter(is_changed));
-        let mut warn = |paths: &[String], what: &str, way: String| {
+        let mut warn = |paths: &[String], what: &str, advice: String| {
             let Some(first) = paths.first() else { return };
             let offer = git_wins::offer(&plan.target.stacks, top, first);
             let offer =
                 if plan.target.git_wins.contains_key(first) { "" } else { &format!("; {offer}") };
-            let message = format!("{} {what}; {way}{offer}", join_first(paths, ", "));
+            let message = format!("{} {what}; {advice}{offer}", join_first(paths, ", "));
             let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, "see the message");
             if !report.warnings.contains(&warning) {
                 log::warn!("{name}: {}", warning.message);
@@ -69,11 +69,11 @@ pub fn tell(
                 "did not go back, since a container has written there after the change began";
             warn(&paths, what, way_back(scope, plan, first, commit));
         }
-        let way = "`renew status` shows the saved commit that has that".to_owned();
+        let advice = "`renew status` shows the saved commit that has that".to_owned();
         warn(
             &Vec::from_iter(reset),
             "went back to git's content, and not to what this host had written",
-            way,
+            advice,
         );
     }
     Ok(())

@@ -19,7 +19,7 @@ use crate::state::Record;
 
 /// Lists in `sealed` of each desired stack the encrypted secrets that are new to their compose
 /// services. ("Sealed" means encrypted with sops.) Does nothing if the target commit does not
-/// resolve (`target_problem`).
+/// resolve.
 pub(in crate::reconcile::run::targets) fn enter(
     scope: RunScope<'_>,
     stacks: &Stacks,
@@ -27,7 +27,7 @@ pub(in crate::reconcile::run::targets) fn enter(
     desired: &mut Desired,
 ) {
     for (stack, declared) in
-        stacks.list.iter().zip(&mut desired.stacks).filter(|_| stacks.target_problem.is_none())
+        stacks.list.iter().zip(&mut desired.stacks).filter(|_| stacks.resolve_error.is_none())
     {
         declared.sealed.clear();
         let past_of = |name: &str| record.service(&ServiceKey::new(stack.project(), name));

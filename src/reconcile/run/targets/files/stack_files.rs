@@ -163,12 +163,11 @@ impl Choice<'_> {
     fn concerns(&self, stack: &Stack) -> bool {
         let going_back = self.decision.going_back().cloned().collect();
         // `tracked` has the files of the repository that compose reads for the stack.
-        // `target_problem` is set if the target commit does not resolve.
         let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
             || has_any_of(self.target, stack, &going_back);
         may_stay(self.target, stack)
             && (has_any_of(self.target, stack, &self.waiting)
-                || may_be_behind && self.target.stacks.target_problem.is_none())
+                || may_be_behind && self.target.stacks.resolve_error.is_none())
     }
 
     /// Chooses between the older `files` of a stack and those of the target.
@@ -179,7 +178,7 @@ impl Choice<'_> {
             // changed files have moved already, the rest join them.
             let mut moved = BTreeSet::from_iter(stack.resolved.tracked.keys().cloned());
             moved.retain(|path| !self.unmoved.touches(path));
-            let has_begun = target.stacks.target_problem.is_none()
+            let has_begun = target.stacks.resolve_error.is_none()
                 && !moved.is_empty()
                 && !is_same(*scope, &files.commit, &scope.cx.target.id, &moved)?;
             return Ok(if has_begun { Winner::Newer } else { Winner::Either });
@@ -279,7 +278,7 @@ pub fn older_files(
     record: &Record,
 ) -> Result<StackFiles, Problem> {
     let known = recorded(stack, record);
-    let is_unusable = target.stacks.target_problem.is_some();
+    let is_unusable = target.stacks.resolve_error.is_some();
     if let Some(known) = known.filter(|known| is_unusable || known.inputs == inputs_of(stack)) {
         return Ok(known.clone());
     }

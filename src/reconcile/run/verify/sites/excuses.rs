@@ -127,9 +127,9 @@ impl Excuses<'_> {
             // The change itself may have restarted the proxy, or put another in its place.
             let is_wanted =
                 self.plan.target.effective().service(proxy).is_some_and(|it| it.replicas > 0);
-            let ways = self.proxies.endpoints_for(named, None);
+            let endpoints = self.proxies.endpoints_for(named, None);
             let is_part = is_wanted && self.changed.contains(proxy)
-                || ways.iter().any(|way| self.changed.contains(&way.proxy.key()));
+                || endpoints.iter().any(|endpoint| self.changed.contains(&endpoint.proxy.key()));
             let runs = self.proxies.containers_of(proxy).any(|it| it.state == State::Running);
             return Ok(!is_part && !runs);
         }

@@ -86,13 +86,13 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
 /// Returns the ways to end the waits of a service: approving, accepting, or else `renew plan`.
 fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
     let (approval, consent) = (&record.approvals.request, &record.pending.consent.request);
-    let mut ways =
+    let mut remedies =
         Vec::from_iter(approval.iter().map(|it| (Remedy::Approve, hide(&it.advice(service)))));
-    ways.extend(consent.iter().map(|it| (Remedy::Accept, hide(&it.advice(service)))));
-    if ways.is_empty() {
-        ways.push((Remedy::Plan, format!("see `renew plan {service}`")));
+    remedies.extend(consent.iter().map(|it| (Remedy::Accept, hide(&it.advice(service)))));
+    if remedies.is_empty() {
+        remedies.push((Remedy::Plan, format!("see `renew plan {service}`")));
     }
-    ways
+    remedies
 }
 
 /// Returns the changes that have newly joined an earlier wait, each with a text such as
