@@ -58,6 +58,7 @@ pub(crate) struct ServiceAnswers {
     pub written_files: BTreeSet<String>,
     /// Its sites, with their last replies and their debts.
     pub sites: KnownSites,
+    observed_own_project: Option<String>,
     /// True if a run has changed it for the head.
     is_changed: bool,
     refusals: Vec<(ServiceKey, String)>,
@@ -89,6 +90,7 @@ pub(crate) struct ComposeAnswer<'a> {
     pub is_unseen: bool,
     /// The name of a check that has never passed, if it works apart from that.
     pub waived_check: Option<&'a str>,
+    is_in_observed_own_stack: bool,
 }
 
 /// What is stored about a service.
@@ -193,6 +195,7 @@ impl ServiceAnswers {
             change,
             overrides: compared.overrides,
             written_files: compared.written_files,
+            observed_own_project: compared.observed_own_project,
             refusals: compared.refusals,
             seen_strangers: compared.strangers,
             orphans: compared.orphans,
@@ -249,7 +252,18 @@ impl ServiceAnswers {
             Some((name, shown)) if works => (Some(name.as_str()), *shown),
             _ => (None, health),
         };
-        ComposeAnswer { key, git, health, works, position, is_unseen, waived_check }
+        let is_in_observed_own_stack =
+            key.is_some_and(|it| Some(&it.project) == self.observed_own_project.as_ref());
+        ComposeAnswer {
+            key,
+            git,
+            health,
+            works,
+            position,
+            is_unseen,
+            waived_check,
+            is_in_observed_own_stack,
+        }
     }
 
     fn runs_unseen(&self, key: &ServiceKey) -> bool {
@@ -373,6 +387,9 @@ impl ComposeAnswer<'_> {
     fn explain(&self, position: &Position, service: &str) -> Option<String> {
         match position {
             Position::Matches => self.waived_check.map(|_| "its check has never passed".to_owned()),
+            Position::Waits(Known(WaitsFor::Mode)) if self.is_in_observed_own_stack => {
+                Some("waits for `self_update.own_stack`, or an update by hand".to_owned())
+            }
             Position::Waits(Known(what)) => Some(format!("waits for {}", what.words(service))),
             Position::Waits(what) => Some(format!("waits for {what}")),
             Position::LacksUpdate(text) | Position::Broken(text) | Position::Failed(text, _) => {

@@ -82,7 +82,7 @@ fn require_answer(path: &Path, request: &Request) -> Result<Response, Problem> {
     send(path, request)?.ok_or_else(|| {
         let message = format!("no daemon can be reached at {}", path.display());
         let start = match container::compose() {
-            Some(compose) => format!("start it with `{}`", compose.command("up -d")),
+            Some(compose) => format!("start it with `{}`", compose.start_command()),
             None => "start it, and ask as its user".to_owned(),
         };
         let resolution =

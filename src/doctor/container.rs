@@ -106,7 +106,7 @@ pub(super) fn restarts(
     if let (Lifetime::OneCommand, Some(compose)) = (lifetime, compose) {
         return Ok(format!(
             "not checked in a container for one command; `{}` starts the daemon",
-            compose.command("up -d")
+            compose.start_command()
         ));
     }
     let message = format!("the container {name} may stay down after an exit or a boot");

@@ -60,7 +60,7 @@ fn enrolled(own: HostMembership, mut address: SocketAddr, now: DateTime<Utc>) ->
         Ok(_) => Finding::ok("push", format!("the listener answers on {address}")),
         Err(problem) => {
             let start = container::compose()
-                .map_or("systemctl start renew".to_owned(), |compose| compose.command("up -d"));
+                .map_or("systemctl start renew".to_owned(), |compose| compose.start_command());
             let resolution = format!("run `{start}`; if it runs, `renew status` says more");
             Finding::fail("push", Problem::setup(Cause::PushListener, &problem.message, resolution))
         }

@@ -370,8 +370,10 @@ fn a_person_hears_of_a_failure_once_and_first_what_runs() {
 
     let mut failure = line(json!({"runs_now": "The old version serves."}));
     let evidence = &mut failure.change.as_mut().unwrap().evidence[0];
-    (evidence.output, evidence.health) =
-        (["too new", "at line 3", "****"].map(String::from).into(), vec!["refused".into()]);
+    (evidence.output, evidence.health) = (
+        ["too new", "at line 3", "****"].map(String::from).into(),
+        vec!["refused".into(), "  -> start it".into()],
+    );
     let body = |line| {
         super::preset::Notice { receiver: phone.clone(), line, config: host.config.path.clone() }
             .body()
@@ -382,6 +384,8 @@ fn a_person_hears_of_a_failure_once_and_first_what_runs() {
             && text.contains("web:\n| too new\n| at line 3\nHealth check of web: refused"),
         "{text}"
     );
+    let text = body(line(json!({"reason": "local_url"})));
+    assert!(text.contains("Reason: local_url (a site or URL does not answer)"), "{text}");
     let actions = &mut failure.change.as_mut().unwrap().actions;
     actions.push(actions[0].clone());
     actions[1].compose_service = "worker".into();

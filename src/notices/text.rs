@@ -7,6 +7,7 @@ use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
 use crate::config::sections::notify::TITLE;
 use crate::events::{EventLevel, EventLine, EventName};
+use crate::problem::Cause;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use crate::state::snapshots::in_brief;
 use crate::text::sanitize::{one_line, short_id};
@@ -61,7 +62,10 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
         if output.is_empty() { line.resolution.clone() } else { next_step(&line.resolution) };
     let mut details = Vec::new();
     if line.reason != line.event.to_string() {
-        details.push(format!("Reason: {}", line.reason));
+        // That reason is named after a setting which a user of `verify.sites` may not have.
+        let is_silence = line.reason == Cause::LocalUrl.key();
+        let meaning = if is_silence { " (a site or URL does not answer)" } else { "" };
+        details.push(format!("Reason: {}{meaning}", line.reason));
     }
     match change {
         Some(change) => describe_change(change, line, markup, &mut details),
@@ -171,7 +175,7 @@ fn describe_change(
     }
 }
 
-/// Adds the last lines of the program, and then the last one of its health check.
+/// Adds the last lines of the program, and then the last one of its failed health check.
 fn quote_output(name: &str, evidence: &ContainerEvidence, markup: Markup, lines: &mut Vec<String>) {
     let (output, health) = (evidence.output_once(), &evidence.health);
     let quoted = |line: &String| markup.quote(&cut(line, OUTPUT_BYTES_MAX));
@@ -185,7 +189,9 @@ fn quote_output(name: &str, evidence: &ContainerEvidence, markup: Markup, lines:
             lines.extend(several.iter().map(|line| format!("| {line}")));
         }
     }
-    lines.extend(health.last().map(|last| format!("Health check of {name}: {}", quoted(last))));
+    // The check of renew's own container prints its advice below the error.
+    let error = health.iter().rfind(|line| !line.trim_start().starts_with("-> "));
+    lines.extend(error.map(|error| format!("Health check of {name}: {}", quoted(error))));
 }
 
 fn image_change(image: &ImageChange) -> Option<String> {

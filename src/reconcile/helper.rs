@@ -27,7 +27,7 @@ use crate::state::runs::running_change::RunningChange;
 use crate::state::self_update::backup::StateBackup;
 use crate::state::self_update::helper::{HelperRequest, SkippedDelays, log_path, store_log};
 use crate::state::self_update::slot_dir::SlotDir;
-use crate::sys::container;
+use crate::sys::container::{self, ComposeOrigin};
 use crate::wait::{LockWait, Resumable};
 
 /// The first argument of the helper's process. The configuration file and the service follow.
@@ -49,7 +49,7 @@ pub fn hand_over(
 ) -> Problem {
     // This is a container for one command, so somebody has stopped the daemon.
     if let Some(own) = container::own().filter(|own| !own.runs_daemon) {
-        let start = own.compose.as_ref().map(|it| it.command("start")).unwrap_or_default();
+        let start = own.compose.as_ref().map(ComposeOrigin::start_command).unwrap_or_default();
         let problem = skip("nothing changes it while its daemon is stopped");
         return problem.with_resolution(format!("`{start}` starts the daemon"));
     }

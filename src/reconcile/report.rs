@@ -139,8 +139,11 @@ impl Order {
 pub struct Baseline {
     /// The image references; empty unless the run carries out a rollback by hand.
     pub(crate) images_before_rollback: BTreeMap<ServiceKey, String>,
-    /// The compose services that run a version which somebody has started by hand.
-    pub(crate) changed_by_hand: BTreeSet<ServiceKey>,
+    /// The compose services that run a version which somebody has started by hand, each with the
+    /// image reference of that version.
+    pub(crate) changed_by_hand: BTreeMap<ServiceKey, String>,
+    /// The references whose local image is the one that the registry has now.
+    pub(crate) same_as_registry: BTreeSet<String>,
     /// The commit of the previous release; empty if there is none.
     pub from: String,
     /// The commit that the run was to deploy; empty if the run failed before it filled this in.
@@ -332,9 +335,11 @@ impl ServiceReport {
             left_by_failure,
             images_before_rollback,
             changed_by_hand,
+            same_as_registry,
         } = self.baseline;
-        let [images, images_before_rollback] = [images, images_before_rollback]
-            .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
+        let [images, images_before_rollback, changed_by_hand] =
+            [images, images_before_rollback, changed_by_hand]
+                .map(|all| all.into_iter().map(|(key, image)| (key, hide(&image))).into_map());
         let remarks = self.remarks.map(Remarks::without_secrets);
         ServiceReport {
             name: self.name,
@@ -348,6 +353,7 @@ impl ServiceReport {
             baseline: Baseline {
                 images_before_rollback,
                 changed_by_hand,
+                same_as_registry: same_as_registry.iter().map(|image| hide(image)).collect(),
                 from,
                 commit,
                 used,

@@ -75,8 +75,16 @@ impl ComposeOrigin {
         matches!(&self.files[..], [file] if is_model(file.as_ref()))
     }
 
+    /// The command with which a person starts the daemon. It names no file of the state.
+    pub fn start_command(&self) -> String {
+        match self.is_by_renew() {
+            true => format!("docker compose -p {} start {}", self.project, self.service),
+            false => self.command("up -d"),
+        }
+    }
+
     /// The same call with other `arguments`, for a person on the host.
-    pub fn command(&self, arguments: &str) -> String {
+    fn command(&self, arguments: &str) -> String {
         let files: String =
             self.files.iter().map(|file| format!(" -f {}", shell_word(file))).collect();
         format!("docker compose -p {}{files} {arguments}", self.project)

@@ -2,10 +2,11 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use crate::decide::plan::ServiceKey;
 use crate::state::runs::last_run::{LastRun, Runner};
 use crate::status::time::{ago, minute, rounded};
 use crate::status::{HostStatus, Live, LiveWorkers};
-use crate::sys::container;
+use crate::sys::container::{self, ComposeOrigin};
 use crate::sys::env::hostname;
 
 /// From this age on, the line stresses the silence instead of the run.
@@ -44,11 +45,22 @@ pub fn lines(status: &HostStatus) -> Vec<String> {
     lines.extend(status.live.as_ref().map(|live| daemon(live, now)));
     if status.live.is_none() && status.timer.is_none() {
         lines.push(match container::compose() {
-            Some(compose) => format!("  -> `{}` starts the daemon", compose.command("up -d")),
+            Some(compose) if is_being_replaced(status, compose) => {
+                "  -> renew's helper is verifying the new daemon; `renew wait` follows it"
+                    .to_owned()
+            }
+            Some(compose) => format!("  -> `{}` starts the daemon", compose.start_command()),
             None => "  -> `renew doctor` says how to schedule the runs".to_owned(),
         });
     }
     lines
+}
+
+/// Returns true if a run is changing renew's own container, which only the helper does.
+fn is_being_replaced(status: &HostStatus, own: &ComposeOrigin) -> bool {
+    let key = ServiceKey::new(&own.project, &own.service);
+    let mut changes = status.services.iter().filter_map(|it| it.answers.change.as_ref());
+    changes.any(|change| change.changing.contains(&key))
 }
 
 fn name(runner: Runner) -> &'static str {

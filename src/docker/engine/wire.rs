@@ -217,7 +217,7 @@ wire!(Logging { log_config: LogConfig });
 wire!(LogConfig { r#type: String });
 wire!(CheckState { health: CheckLog });
 wire!(CheckLog { log: Vec<Check> });
-wire!(Check { output: String });
+wire!(Check { output: String, exit_code: i64 });
 
 wire!(Manifests { manifests: Vec<Manifest>, });
 

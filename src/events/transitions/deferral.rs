@@ -5,11 +5,17 @@ use crate::decide::plan::Reason;
 use crate::events::condition::Lasting;
 use crate::events::event::RunEvent;
 use crate::events::line::EventName;
+use crate::problem::Cause;
 use crate::state::StoredKey::Known;
 
-/// Returns `None` if there are none. A hold is left out: its operator knows of it.
+/// Returns `None` if there are none. A hold is left out: its operator knows of it. So is renew's own
+/// stack while it is only observed, which `status` warns of.
 pub(super) fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
+        return None;
+    }
+    let mut warnings = run.details.iter().flat_map(|details| &details.warnings);
+    if run.result == Outcome::Observed && warnings.any(|it| it.reason == Cause::OwnStack.key()) {
         return None;
     }
     let pending = run.details.map_or(&[][..], |details| &details.status.waits);

@@ -6,6 +6,7 @@
 //! a cause that was not seen is not named.
 
 use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
+use crate::docker::reference::is_same_name;
 use crate::reconcile::report::Baseline;
 
 /// Returns whether the commit caused any of the `tried` actions, and a sentence for each other
@@ -64,18 +65,18 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
     if action.gist == Gist::WentBack {
         return Some(format!("{name} was rolled back to a good release"));
     }
+    let started_by_hand = baseline.changed_by_hand.get(&action.key());
     if action.gist == Gist::RecreatedOutside
-        || baseline.changed_by_hand.contains(&action.key())
-            && action.makes()
-            && old_reference == new_reference
+        || started_by_hand.is_some() && action.makes() && old_reference == new_reference
     {
-        return Some(format!("somebody had changed {name} by hand"));
+        return Some(change_by_hand(action, started_by_hand));
     }
     match action.reason {
         // The image is new although the reference is the same, so its tag has moved.
         Reason::Image if old_reference.is_some() && old_reference == new_reference => {
             let image = old_reference.map(String::as_str).unwrap_or_default();
-            Some(match action.pull {
+            // A person may have pulled it, or the daemon before it left the run to its helper.
+            Some(match action.pull || baseline.same_as_registry.contains(image) {
                 true => format!("the tag moved in the registry: {image}"),
                 false => {
                     format!("the tag moved to an image that was already on this host: {image}")
@@ -124,6 +125,23 @@ fn beside_git(action: &Action, baseline: &Baseline) -> Option<String> {
         | Reason::Quarantined
         | Reason::Unverified
         | Reason::Blocked => None,
+    }
+}
+
+/// Says what an action does about a change by hand, which has started the image `by_hand`.
+fn change_by_hand(action: &Action, by_hand: Option<&String>) -> String {
+    let name = &action.compose_service;
+    match by_hand.zip(action.image.declared.as_ref()) {
+        // The action only verifies what somebody has started.
+        _ if action.gist == Gist::StartedByHand => format!("somebody had changed {name} by hand"),
+        Some((by_hand, in_git)) if !is_same_name(by_hand, in_git) => format!(
+            "renew replaced the {by_hand} that somebody had started as {name} with git's {in_git}; \
+             to keep {by_hand}, push it"
+        ),
+        _ => format!(
+            "somebody had changed {name} by hand, and renew put git's version back; to keep such a \
+             change, push it"
+        ),
     }
 }
 

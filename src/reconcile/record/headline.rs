@@ -41,7 +41,9 @@ pub(super) fn deed(
     let removed = names(&|it| it.step == Step::Remove);
     let added = names(&|it| it.step == Step::Start && is_added(it));
     let undone = names(&|it| {
-        it.makes() && it.gist != Gist::StartedByHand && baseline.changed_by_hand.contains(&it.key())
+        it.makes()
+            && it.gist != Gist::StartedByHand
+            && baseline.changed_by_hand.contains_key(&it.key())
     });
 
     // The cases follow in order of importance. A rollback by hand comes first.

@@ -94,3 +94,23 @@ impl ServiceReport {
         Some((message, advice))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::reconcile::report::{Outcome, Remarks, ServiceReport};
+    use crate::state::record::consent::ConsentRequest;
+
+    #[test]
+    fn a_program_finds_the_id_of_a_refusal_in_undone() {
+        let (id, file) = ("4f1c".to_owned(), Some("compose.yaml".to_owned()));
+        let mut remarks = Remarks::default();
+        remarks.wait_report.consent_request =
+            Some(ConsentRequest { id, changes: vec!["a volume".into()], file });
+        let report = ServiceReport {
+            result: Some(Outcome::Refused),
+            remarks: Some(remarks),
+            ..ServiceReport::default()
+        };
+        assert_eq!(report.lasting().unwrap().undone.as_deref(), Some("4f1c"));
+    }
+}

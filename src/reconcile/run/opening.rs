@@ -152,6 +152,7 @@ impl ObservedTarget {
         let mut report = summary::begin(scope, &target, record);
         let observation = settled::observe(scope, &mut target, record)?;
         report.baseline.changed_by_hand = summary::changed_by_hand(&observation);
+        report.baseline.same_as_registry = summary::same_as_registry(&observation);
         Ok(ObservedTarget { target, observation, report })
     }
 

@@ -34,6 +34,9 @@ pub(crate) struct Compared {
     /// True if the service was only observed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_observed: bool,
+    /// The project of renew's own stack, if the service has it and may only observe it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_own_project: Option<String>,
     /// The consents that its record had.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted: BTreeSet<String>,

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::nas::quoted;
 use super::own_stack::OwnStack;
 use crate::support::wait_for;
 
@@ -20,6 +21,12 @@ fn begin_probation(own: &OwnStack, version: &str) {
     assert!(own.has_helper() && own.version() == version);
 }
 
+/// The compose file of a version that stays up without a daemon.
+fn hanging(own: &OwnStack) -> String {
+    own.file
+        .replace("healthcheck: {", "entrypoint: [sleep, 1d]\n    healthcheck: { disable: true } #")
+}
+
 #[test]
 fn a_version_that_stays_up_but_could_not_deploy_is_undone() {
     let Some(own) = OwnStack::open("0s") else { return };
@@ -29,16 +36,13 @@ fn a_version_that_stays_up_but_could_not_deploy_is_undone() {
         let lines = own.file.split_inclusive('\n');
         String::from_iter(lines.filter(|line| !words.iter().any(|word| line.contains(word))))
     };
-    let hangs = own
-        .file
-        .replace("healthcheck: {", "entrypoint: [sleep, 1d]\n    healthcheck: { disable: true } #");
     let state = own.fill("    volumes:\n      - ROOT/renew/empty:ROOT/renew/.renew\n");
     for (version, file, words) in [
         // With the engine's volumes and no socket, it would be a writer of the data of other tests.
         ("no engine", without(&["docker.sock", "/volumes:"]), "could not deploy"),
         ("no remote", without(&["remote.git"]), "could not deploy"),
         ("no state", own.file.replace("    volumes:\n", &state), "could not deploy"),
-        ("hangs", hangs, "health` fails"),
+        ("hangs", hanging(&own), "health` fails"),
     ] {
         own.commit_as(version, &file);
         own.hand_over();
@@ -229,6 +233,23 @@ fn a_change_that_is_under_way_ends_first_and_a_stop_by_a_person_is_respected() {
     wait_for("the end of the helper", 600, || (!own.has_helper()).then_some(()));
     own.renew("sync renew").expect(0).shows(&["daemon is stopped"]);
     assert_eq!(own.own("{{.State.Status}} {{.Config.Labels.version}}"), "exited 2");
+    let status = own.renew("status");
+    let start = quoted(&status, "docker compose");
+    assert!(!start.contains("models"), "{start}");
+    own.types(start).expect(0);
+    assert_eq!(own.version(), "2");
+}
+
+#[test]
+fn status_names_the_helper_while_that_verifies_a_daemon_which_hangs() {
+    let Some(own) = OwnStack::open("0s") else { return };
+    be_impatient(&own);
+    own.commit_as("hangs", &hanging(&own));
+    own.hand_over();
+    wait_for("the new container", 600, || (own.version() == "hangs").then_some(()));
+    let status = own.renew("status").shows(&["helper is verifying the new daemon"]);
+    assert!(!status.stdout.contains("starts the daemon"), "{}", status.stdout);
+    own.is_undone_to("1");
 }
 
 #[test]

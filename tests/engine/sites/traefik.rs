@@ -15,7 +15,8 @@ fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
     host.push();
     host.sandbox.renew(["plan"]).shows(&["must answer after the change", "shop.test"]);
     let message = host.is_undone("shop");
-    for part in ["shop.test answered before the change (status 200)", "sites: false"] {
+    let label = host.sandbox.fill(&format!("with a change of the label {};", port_label("shop")));
+    for part in ["shop.test answered before the change (status 200)", &label, "sites: false"] {
         assert!(message.contains(part), "{message}");
     }
     host.has_told(&message);
@@ -36,7 +37,7 @@ fn a_proxy_is_held_to_the_sites_of_all_stacks() {
     let only_shop =
         "--providers.docker.constraints=Label(`com.docker.compose.project`,`SANDBOX-shop`)";
     let message = host.undoes("proxy", &host.traefik(&[only_shop]), &impatient());
-    assert!(message.contains("blog.test"), "{message}");
+    assert!(message.contains("blog.test") && !message.contains("label"), "{message}");
 
     assert_eq!(host.keeps("proxy", &host.traefik(&["--log.level=WARN"]), &Value::Null), "[]");
     host.sync(0);

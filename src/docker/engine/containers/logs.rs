@@ -20,7 +20,7 @@ pub struct LogTail {
     pub output: String,
     /// The name of the log driver, if its logs cannot be read.
     pub unreadable_driver: Option<String>,
-    /// The output of the last health check.
+    /// The output of the last health check, if that has failed.
     pub check: String,
     /// The container's variables without those of its image. The output may repeat their values.
     pub given: Environment,
@@ -46,7 +46,8 @@ pub fn log_tail(
     let Some(mut source) = engine.read_optional::<LogSource>(&format!("{path}/json"))? else {
         return Ok(None);
     };
-    let check = source.state.health.log.pop().unwrap_or_default().output;
+    let failed_check = source.state.health.log.pop().filter(|check| check.exit_code != 0);
+    let check = failed_check.unwrap_or_default().output;
     let given = without_image_env(engine, source.config.env, &source.image)?;
     let mut tail = LogTail { check, given, ..LogTail::default() };
     let path = format!("{path}/logs?stdout=1&stderr=1&tail={lines}");
@@ -114,6 +115,20 @@ mod tests {
             super::log_tail(&engine.unwrap(), &ContainerId("c".to_owned()), 9).unwrap().unwrap();
         assert_eq!(tail.output, "no entry for old-password");
         assert_eq!(tail.given.0, ["PASS=old-password"]);
+    }
+
+    #[test]
+    fn only_a_failed_check_is_quoted() {
+        for (code, quoted) in [(0, ""), (1, "its words"), (-1, "its words")] {
+            let (_dir, _, engine) = engine("1.41", move |_, out| {
+                let log = format!(
+                    r#"[{{"ExitCode":1,"Output":"older"}},{{"ExitCode":{code},"Output":"its words"}}]"#
+                );
+                answer(out, 200, &[], &format!(r#"{{"State":{{"Health":{{"Log":{log}}}}}}}"#));
+            });
+            let tail = super::log_tail(&engine.unwrap(), &ContainerId("c".to_owned()), 0);
+            assert_eq!(tail.unwrap().unwrap().check, quoted, "exit code {code}");
+        }
     }
 
     #[test]

@@ -40,6 +40,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::files::stack_files;
 use crate::reconcile::run::targets::{difference, networks};
 use crate::reconcile::verify::Verdict;
+use crate::stacks::stack::own;
 use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations, headline};
 use crate::state::{Record, StoredKey};
 use crate::sys::disk::fs::{Stamp, real};
@@ -131,7 +132,10 @@ impl Ending<'_> {
         };
         let refused = actions.iter().filter(is_refused);
         let containers = observation.containers.iter();
+        let own_stack =
+            target.stacks.list.iter().find(|it| own::is_observed(self.scope.service, it));
         Compared {
+            observed_own_project: own_stack.map(|stack| stack.project().to_owned()),
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
             // The running containers that renew has not verified, as after compose by hand.
             strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),

@@ -4,7 +4,7 @@
 //! of the run: it runs `clean_script`, gives the lease slot back, and enters the result. The module
 //! also collects findings that lead to no action, such as a registry that could not be asked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
@@ -68,8 +68,8 @@ pub fn begin(scope: RunScope<'_>, target: &Target, record: &Record) -> ServiceRe
 }
 
 /// Finds the compose services with a container that no run has made, and that has another definition
-/// or names another image than the release.
-pub fn changed_by_hand(observation: &Observation) -> BTreeSet<ServiceKey> {
+/// or names another image than the release. Each comes with the image reference of that container.
+pub fn changed_by_hand(observation: &Observation) -> BTreeMap<ServiceKey, String> {
     let Observation { record, containers, observed, .. } = observation;
     let is_by_hand = |container: &&Container| {
         let key = container.key();
@@ -86,7 +86,16 @@ pub fn changed_by_hand(observation: &Observation) -> BTreeSet<ServiceKey> {
             })
             && (has_other_image || observed.containers.iter().any(is_foreign))
     };
-    containers.iter().filter(is_by_hand).map(Container::key).collect()
+    containers.iter().filter(is_by_hand).map(|it| (it.key(), it.image_ref.clone())).collect()
+}
+
+/// Finds the references whose local image is the one that their registry has.
+pub fn same_as_registry(observation: &Observation) -> BTreeSet<String> {
+    let images = observation.observed.images.iter();
+    images
+        .filter(|(_, fact)| fact.registry == Registry::Same)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// Warns of variables that nothing sets, and of values that are still encrypted.

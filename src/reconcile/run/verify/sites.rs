@@ -25,6 +25,7 @@ use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::run::sites::{self, ROUTE_DELAY, logins};
 use crate::reconcile::sites::named::StackSite;
 use crate::reconcile::sites::proxies::{Proxies, ask_by};
+use crate::stacks::model::network::sites::route_labels_that_differ;
 use crate::stacks::stack::declared;
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, SitesBefore};
@@ -235,7 +236,12 @@ impl SiteCheck {
                 of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
                 continue;
             }
-            let message = watched.failure(before, scope.name(), timeout);
+            let mut message = watched.failure(before, scope.name(), timeout);
+            let labels = changed_route_labels(plan, watched.front());
+            if !labels.is_empty() {
+                let noun = if labels.len() == 1 { "label" } else { "labels" };
+                message += &format!(", with a change of the {noun} {}", join_first(&labels, ", "));
+            }
             silent.push((suspects(plan, &watched, changed), message));
             open.push(watched);
         }
@@ -316,6 +322,20 @@ fn has_new_labels(plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
     versions.is_some_and(|(old, (_, new))| old.definition["service"]["labels"] != new["labels"])
 }
 
+/// Names the labels for a proxy that these compose services have gained, lost or changed since the
+/// release. Their values are left out, since one may be a password.
+fn changed_route_labels(plan: &Plan, keys: impl Iterator<Item = ServiceKey>) -> Vec<String> {
+    let mut names = BTreeSet::new();
+    for key in keys {
+        let old = plan.observation.record.service(&key);
+        if let Some((old, (_, new))) = old.zip(declared(&plan.target.effective_stacks().list, &key))
+        {
+            names.extend(route_labels_that_differ(&old.definition["service"], new));
+        }
+    }
+    Vec::from_iter(names)
+}
+
 /// The compose services whose change an earlier run or a person has made, and this run judges.
 fn resumed(applied: &Applied) -> Keys {
     applied.resumed.iter().chain(&applied.by_hand).map(|action| action.key()).collect()
@@ -332,9 +352,9 @@ fn suspects(plan: &Plan, watched: &Watched, changed: &Keys) -> Keys {
 /// Joins the messages about some sites, and adds the way to switch the check off.
 fn describe(scope: RunScope<'_>, messages: &[String]) -> String {
     let way_out = if scope.service.host_settings.lets_stack_set("verify.sites") {
-        "if that is intended, commit `x-renew: {verify: {sites: false}}` to this stack"
+        "`x-renew: {verify: {sites: false}}` in this stack switches this check off"
     } else {
-        "if that is intended, set verify.sites to false for this service in renew.json"
+        "to switch this check off, set verify.sites to false for this service in renew.json"
     };
     format!("{}; {way_out}", join_first(messages, "; "))
 }

@@ -20,6 +20,17 @@ pub fn labels(declared: &Value) -> BTreeMap<String, String> {
     all.map(|(label, value)| (label.clone(), plain(value.as_str().unwrap_or_default()))).collect()
 }
 
+/// Names the labels of Traefik and caddy-docker-proxy in which two versions of a compose service differ.
+pub fn route_labels_that_differ(old: &Value, new: &Value) -> BTreeSet<String> {
+    let (old, new) = (labels(old), labels(new));
+    let is_for_proxy = |name: &&String| {
+        let name = name.to_ascii_lowercase();
+        name.starts_with("traefik.") || name.starts_with("caddy")
+    };
+    let names = old.keys().chain(new.keys()).filter(is_for_proxy);
+    names.filter(|name| old.get(*name) != new.get(*name)).cloned().collect()
+}
+
 /// The sites that the compose service `key` names.
 pub fn named_by(key: &ServiceKey, declared: &Value) -> BTreeSet<Site> {
     let labels = labels(declared);
