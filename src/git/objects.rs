@@ -20,6 +20,7 @@ use super::handle::Git;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::sys::disk::fs::PATH_BYTES_MAX;
+pub use description::Commit;
 use listing::{EntryKind, Listing, TreeEntry};
 
 /// The mode and content of a path in a commit or in the index.
@@ -72,21 +73,6 @@ const EMPTY_BLOBS: [&str; 2] = [
 
 /// The most content to request from one `git cat-file`, whose output is kept in memory.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
-
-/// A commit and its tree, by object id.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Commit {
-    /// Object id of the commit.
-    pub id: String,
-    /// Object id of its tree.
-    pub tree: String,
-}
-
-impl Commit {
-    pub(super) fn new(id: &str, tree: &str) -> Commit {
-        Commit { id: id.to_owned(), tree: tree.to_owned() }
-    }
-}
 
 impl Git<'_> {
     /// Reads the contents of entries, a few megabytes at a time, and passes each to `take`.

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::answer_parts::AnswersPart;
 use super::attention::Attention;
+use super::images::{self, ImagePart};
 use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
 use super::waits::is_overtaken;
 use crate::answers::ServiceAnswers;
@@ -17,7 +18,6 @@ use crate::decide::outcome::{Gate, Outcome};
 use crate::decide::plan::ServiceKey;
 use crate::decide::timing::window;
 use crate::decide::timing::window::Opening;
-use crate::decide::version::{VersionChange, name_and_tag};
 use crate::events::OpenProblem;
 use crate::problem::{Cause, Problem};
 use crate::state::containers::left_running;
@@ -129,45 +129,6 @@ pub struct ServicePart<'s> {
     schedule: &'s str,
     /// When it is due next, in the time of this host; `None` without a daemon.
     next: Option<String>,
-}
-
-/// The image of a compose service.
-#[derive(Debug, Serialize)]
-pub struct ImagePart<'s> {
-    /// Its compose project.
-    project: &'s str,
-    /// The compose service that runs it.
-    pub compose_service: &'s str,
-    /// Its reference in the compose file.
-    pub declared: String,
-    /// Its id.
-    pub running: &'s str,
-    /// Its digest in the registry, if that is known.
-    digest: Option<&'s str>,
-    /// Its [version](updates.md#versions), if it tells one.
-    pub version: Option<String>,
-    /// The version of the image that it replaced, if that is known and differs.
-    pub previous_version: Option<String>,
-    /// The address of its release notes, if it names a known forge.
-    pub releases: Option<String>,
-    /// Its build time, if it has one.
-    pub built: Option<DateTime<Utc>>,
-    /// Time at which renew deployed it, if the history reaches back so far.
-    pub since: Option<DateTime<Utc>>,
-}
-
-impl ImagePart<'_> {
-    fn version_or_tag(&self) -> Option<String> {
-        let tag = || Some(name_and_tag(&self.declared).1.to_owned()).filter(|it| !it.is_empty());
-        self.version.clone().or_else(tag)
-    }
-
-    /// Its version, after the one before if that is known.
-    pub(crate) fn versions(&self) -> Option<String> {
-        let before =
-            self.previous_version.as_ref().map(|it| format!("{it} -> ")).unwrap_or_default();
-        Some(before + self.version.as_ref()?)
-    }
 }
 
 /// A compose service that runs although its profile is off.
@@ -344,57 +305,7 @@ impl ServiceStatus {
     /// Lists the images of the current release, or of the containers that a failed change left in
     /// its place.
     pub fn images(&self) -> Vec<ImagePart<'_>> {
-        let mut images = Vec::new();
-        for (project, past) in &self.record.projects {
-            for (name, known) in &past.services {
-                let actions = self.history.actions_on(project, name).into_iter();
-                let with_it = actions
-                    .take_while(|(_, done)| done.image.now.as_ref() == Some(&known.image_id));
-                let first = with_it.last().filter(|(_, done)| done.image.running != done.image.now);
-                // Only the comparison with the image before shows that a label is inherited.
-                let versions = first
-                    .and_then(|(_, done)| done.image.versions.as_ref())
-                    .or(self.history.versions.get(&known.image_id));
-                let VersionChange { from, to, releases } = versions.cloned().unwrap_or_default();
-                images.push(ImagePart {
-                    previous_version: from.filter(|it| to.as_ref().is_some_and(|to| to != it)),
-                    version: to,
-                    releases,
-                    project,
-                    compose_service: name,
-                    declared: self.record.hide_secrets(&known.image),
-                    running: &known.image_id,
-                    digest: known.image_digests.first().and_then(|name| name.rsplit('@').next()),
-                    built: self.history.built.get(&known.image_id).copied(),
-                    since: first.map(|(entry, _)| entry.at),
-                });
-            }
-        }
-        let mut previous = None;
-        for seen in self.history.seen.iter().flat_map(|seen| &seen.images) {
-            let ServiceKey { project, service: name } = &seen.service;
-            let at =
-                images.iter().position(|it| it.project == project && it.compose_service == name);
-            let is_second = previous.replace(&seen.service) == Some(&seen.service);
-            let released = at.filter(|_| !is_second).map(|at| images.remove(at));
-            let at = at.map(|at| at + usize::from(is_second));
-            let made = self.history.actions_on(project, name).into_iter();
-            let made = made.take_while(|(_, done)| done.image.now.as_ref() == Some(&seen.id));
-            let part = released.filter(|part| part.running == seen.id).unwrap_or(ImagePart {
-                project,
-                compose_service: name,
-                declared: seen.declared.clone(),
-                running: &seen.id,
-                digest: None,
-                version: None,
-                previous_version: None,
-                releases: None,
-                built: None,
-                since: made.last().map(|(entry, _)| entry.at),
-            });
-            images.insert(at.unwrap_or(images.len()), part);
-        }
-        images
+        images::list(&self.record, &self.history)
     }
 
     /// The versions or else the tags of its images, each once.

@@ -7,13 +7,27 @@ use std::sync::Mutex;
 
 use chrono::{DateTime, Utc};
 
-use super::Commit;
 use crate::git::handle::Git;
 use crate::problem::Problem;
 use crate::sys::threads::mutex::locked;
 
 /// The commits that were read last.
 static LAST: Mutex<Vec<Description>> = Mutex::new(Vec::new());
+
+/// A commit and its tree, by object id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Commit {
+    /// Object id of the commit.
+    pub id: String,
+    /// Object id of its tree.
+    pub tree: String,
+}
+
+impl Commit {
+    pub(in crate::git) fn new(id: &str, tree: &str) -> Commit {
+        Commit { id: id.to_owned(), tree: tree.to_owned() }
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(in crate::git) struct Description {

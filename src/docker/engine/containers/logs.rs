@@ -32,7 +32,7 @@ impl fmt::Debug for LogTail {
     }
 }
 
-/// Reads the last `lines` of a container's log, and the last output of its health check. Returns
+/// Reads the last `lines` of a container's log, and the output of a failed health check. Returns
 /// `None` if the container is gone.
 ///
 /// # Errors
