@@ -120,6 +120,13 @@ impl EventLine {
         self.reason == Cause::NeedsApproval.key()
     }
 
+    /// The reason. One is named after a setting that a user of `verify.sites` may not have, and is explained.
+    pub(crate) fn reason_for_people(&self) -> String {
+        let is_silence = self.reason == Cause::LocalUrl.key();
+        let meaning = if is_silence { " (a site or URL does not answer)" } else { "" };
+        format!("{}{meaning}", self.reason)
+    }
+
     /// The values of `notify[].on` that select this line.
     pub fn topics(&self) -> &'static [NotifyOn] {
         match self.event {

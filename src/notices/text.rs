@@ -7,7 +7,6 @@ use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
 use crate::config::sections::notify::TITLE;
 use crate::events::{EventLevel, EventLine, EventName};
-use crate::problem::Cause;
 use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use crate::state::snapshots::in_brief;
 use crate::text::sanitize::{one_line, short_id};
@@ -62,10 +61,7 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
         if output.is_empty() { line.resolution.clone() } else { next_step(&line.resolution) };
     let mut details = Vec::new();
     if line.reason != line.event.to_string() {
-        // That reason is named after a setting which a user of `verify.sites` may not have.
-        let is_silence = line.reason == Cause::LocalUrl.key();
-        let meaning = if is_silence { " (a site or URL does not answer)" } else { "" };
-        details.push(format!("Reason: {}{meaning}", line.reason));
+        details.push(format!("Reason: {}", line.reason_for_people()));
     }
     match change {
         Some(change) => describe_change(change, line, markup, &mut details),

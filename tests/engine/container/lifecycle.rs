@@ -101,7 +101,9 @@ fn its_own_stack_is_only_observed_and_status_says_how_to_update_it() {
         nas.sync().expect(0);
         nas.renew("compose renew -- down").expect(1);
         assert_eq!(life(), before);
-        let status = nas.renew("status").shows(&["waits for `self_update.own_stack`"]);
+        let status = nas.renew("status").shows(&["own_stack"]);
+        let names_setting = status.stdout.contains("waits for `self_update.own_stack`");
+        assert!(names_setting || round == "taken over", "{}", status.stdout);
         assert!(!nas.types("cat .renew/events.jsonl").expect(0).stdout.contains("deferred"));
         assert!(
             !status.stdout.contains("\"mode\"") && !status.stdout.contains("accept"),

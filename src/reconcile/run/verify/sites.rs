@@ -14,6 +14,8 @@ mod watched;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde_json::Value;
+
 use crate::decide::needs::Keys;
 use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::{Problem, SITE_SILENT};
@@ -77,10 +79,16 @@ impl SiteCheck {
             let arriving = logins::arriving(scope, plan, record, &mut in_git, &watched.named);
             watched.logins.extend(arriving);
         }
+        for watched in &mut open {
+            let versions = watched.front().filter_map(|key| old_and_new(plan, record, &key));
+            watched.changed_labels =
+                versions.flat_map(|(old, new)| route_labels_that_differ(old, new)).collect();
+        }
         let (now, soak) = (scope.cx.clients.clock.monotonic(), scope.service.verify.soak);
         let front = Keys::from_iter(open.iter().flat_map(Watched::front));
-        let is_relabelled =
-            front.intersection(changed).any(|key| has_new_labels(plan, record, key));
+        let mut versions =
+            front.intersection(changed).filter_map(|key| old_and_new(plan, record, key));
+        let is_relabelled = versions.any(|(old, new)| old["labels"] != new["labels"]);
         let not_before = if applied.tried.iter().any(|action| action.step == Step::Signal) {
             now + RELOAD_TIME
         } else if is_relabelled {
@@ -236,12 +244,7 @@ impl SiteCheck {
                 of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
                 continue;
             }
-            let mut message = watched.failure(before, scope.name(), timeout);
-            let labels = changed_route_labels(plan, watched.front());
-            if !labels.is_empty() {
-                let noun = if labels.len() == 1 { "label" } else { "labels" };
-                message += &format!(", with a change of the {noun} {}", join_first(&labels, ", "));
-            }
+            let message = watched.failure(before, scope.name(), timeout);
             silent.push((suspects(plan, &watched, changed), message));
             open.push(watched);
         }
@@ -316,24 +319,14 @@ fn select(
     selected
 }
 
-/// Returns true if a compose service of the release is to run with other labels.
-fn has_new_labels(plan: &Plan, record: &Record, key: &ServiceKey) -> bool {
-    let versions = record.service(key).zip(declared(&plan.target.effective_stacks().list, key));
-    versions.is_some_and(|(old, (_, new))| old.definition["service"]["labels"] != new["labels"])
-}
-
-/// Names the labels for a proxy that these compose services have gained, lost or changed since the
-/// release. Their values are left out, since one may be a password.
-fn changed_route_labels(plan: &Plan, keys: impl Iterator<Item = ServiceKey>) -> Vec<String> {
-    let mut names = BTreeSet::new();
-    for key in keys {
-        let old = plan.observation.record.service(&key);
-        if let Some((old, (_, new))) = old.zip(declared(&plan.target.effective_stacks().list, &key))
-        {
-            names.extend(route_labels_that_differ(&old.definition["service"], new));
-        }
-    }
-    Vec::from_iter(names)
+/// The declarations of a compose service in the release and in the target, if it is in both.
+fn old_and_new<'a>(
+    plan: &'a Plan,
+    record: &'a Record,
+    key: &ServiceKey,
+) -> Option<(&'a Value, &'a Value)> {
+    let (_, new) = declared(&plan.target.effective_stacks().list, key)?;
+    Some((&record.service(key)?.definition["service"], new))
 }
 
 /// The compose services whose change an earlier run or a person has made, and this run judges.

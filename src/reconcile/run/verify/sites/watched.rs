@@ -1,5 +1,6 @@
 //! One site during the check after a change, and the words about it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::decide::needs::Keys;
@@ -8,12 +9,15 @@ use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Pace, Precedent, Reply};
 use crate::problem::{Problem, SITE_CHANGED, SITE_SILENT};
 use crate::reconcile::sites::named::{Source, StackSite};
 use crate::state::record::sites::{AnsweredSite, Login};
+use crate::text::list::join_first;
 
 pub struct Watched {
     pub named: StackSite,
     pub owed_by: OwedBy,
     /// Its logins before the change, and those that the change gives it.
     pub logins: Vec<Login>,
+    /// The names of the labels for the proxy that the change has set otherwise.
+    pub changed_labels: BTreeSet<String>,
     pub last_reply: Reply,
     /// This time is monotonic.
     pub asked_at: Duration,
@@ -40,8 +44,15 @@ pub enum OwedBy {
 impl Watched {
     pub fn new(named: StackSite, owed_by: OwedBy) -> Watched {
         let (last_reply, asked_at, pace) = (Reply::NoProxy, Duration::ZERO, Pace::default());
-        let mut watched =
-            Watched { named, owed_by, logins: Vec::new(), last_reply, asked_at, pace };
+        let mut watched = Watched {
+            named,
+            owed_by,
+            logins: Vec::new(),
+            changed_labels: BTreeSet::new(),
+            last_reply,
+            asked_at,
+            pace,
+        };
         watched.logins = watched.before().map(|it| it.logins.clone()).unwrap_or_default();
         watched
     }
@@ -109,8 +120,14 @@ impl Watched {
             }
             (_, Source::List | Source::Label) => String::new(),
         };
+        // The values are left out, since one may be a password.
+        let labels = match &Vec::from_iter(self.changed_labels.iter().cloned())[..] {
+            [] => String::new(),
+            [only] => format!(", with a change of the label {only}"),
+            several => format!(", with a change of the labels {}", join_first(several, ", ")),
+        };
         format!(
-            "{}{aside} answered before the change ({}), and still fails {} s after it ({})",
+            "{}{aside} answered before the change ({}), and still fails {} s after it ({}){labels}",
             before.site,
             Reply::stored(before.status),
             timeout.as_secs(),
