@@ -1,5 +1,19 @@
 //! Decides if a neighbouring container explains the failure of a changed one. It does so only while it is
 //! down, stopped or not ready.
+//!
+//! - A neighbour is *down* if it has crashed or turned unhealthy since the change. If it is part of
+//!   the same change, that may have broken both, so it then excuses only a container that depends
+//!   on it.
+//! - It is *stopped* if somebody has stopped or frozen it since the change.
+//! - It is *not ready* if it has started recently, and `readiness` has no proof that it has come
+//!   up. One that was already running when the old version started counts as ready, since that
+//!   version came up beside it.
+//!
+//! Each of these excuses lasts for `verify.timeout` at most. Only a stopped neighbour that holds
+//! data or is a declared dependency has no time limit, since a backup may take long.
+//!
+//! A neighbour that depends on the failing container never excuses it, because its trouble may be a
+//! result of the failure. Nor does one that is in a crash loop or exits by design.
 
 use std::ops::Range;
 

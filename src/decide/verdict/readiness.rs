@@ -1,4 +1,18 @@
 //! Decides what shows that a neighbour has come up since its last start.
+//!
+//! A neighbour that the failing container needs is ready once it is healthy. The exception is a
+//! database without a health check that renew has merely stopped and started, as for a snapshot: it
+//! is ready once it listens and is idle.
+//!
+//! Any other neighbour, in whatever stack, must first have opened the ports on which it listened
+//! before its last change. Then the first of these rules that fits decides:
+//!
+//! - It is ready if its health check has passed, or if it listens and holds no data.
+//! - It is not ready while its health check fails.
+//! - It is ready once it is idle, if it listens or renew has merely stopped and started it.
+//! - A job of the same change, such as a migration, has to end.
+//! - One that exposes a port has to listen, if renew does not know whether it listened before.
+//! - Any other is ready once it is idle.
 
 use chrono::{DateTime, Utc};
 

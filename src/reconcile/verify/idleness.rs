@@ -5,6 +5,10 @@
 //! proof that it is done. A worker that migrates mostly waits, while the database works. So a
 //! neighbour is measured together with the containers that may work for it.
 //!
+//! Those are the containers with data in its stack, and the containers that it has connected to. A
+//! neighbour is never idle while it is connected to something that is not a container, such as a
+//! remote database, because the work there cannot be measured.
+//!
 //! Each poll calls `read`, then `shown_by` for each neighbour in question, and then `measure_on`.
 
 use std::collections::{BTreeMap, BTreeSet};

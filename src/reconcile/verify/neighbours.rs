@@ -18,6 +18,8 @@
 //!   health check, an open port, or five idle seconds. Which proof is enough depends on whether the
 //!   failing container needs that neighbour, so the relation is settled first.
 //!
+//! An orphan that renew has stopped excuses nothing either, because it is not coming back.
+//!
 //! A *stranger* is a neighbour with no visible connection to the failing container: neither depends
 //! on the other, and the failing one does not call it (see `undeclared_needs`).
 

@@ -3,6 +3,14 @@
 //! If `web` has `DB_HOST=db` in its environment, it needs `db` all the same. That matters when
 //! `web` crashes after a change: a needed neighbour excuses the crashes until it is healthy, while
 //! any other may count as ready once it listens or is idle. Changes nothing.
+//!
+//! The failing container needs:
+//!
+//! - a neighbour that its environment or command names, by any name or alias;
+//! - the neighbour whose network namespace it has joined;
+//! - a server that holds data, such as `db`, if a file that the container mounts names that server;
+//! - a neighbour with which it shares a mount, if that mount holds or held the neighbour's socket,
+//!   or the neighbour has it writable below `/run`.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
