@@ -5,6 +5,11 @@
 //! change, while the old container can still be seen. `Ports::remember` enters the present ports
 //! into the record at the end of a run, for the next change. *Routes* are the ports that the
 //! compose file names.
+//!
+//! The ports of a release are noted after its verification and in the runs of its probation. Right
+//! before the next change they are read again from the running container, and that reading counts.
+//! But if the container then listens on none of its routes, it has stopped serving, and the earlier
+//! note holds. A release without a note has the ports of that last reading.
 
 use std::collections::BTreeMap;
 

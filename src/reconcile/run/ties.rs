@@ -14,6 +14,11 @@
 //! - `Shares`: one mounts data that the other writes, or both get the same new image.
 //! - `Bound`: neither can change alone, as when one took a port from the other.
 //!
+//! Two compose services of a project that make the same step of version, such as 2.4 to 2.5, are
+//! *twins*, and probably parts of one product. A good twin goes back with a failed one, unless
+//! others depend on it or it is a *client* of a database: it needs or names a container with data,
+//! or has a variable such as `DB_HOST`.
+//!
 //! `describe` collects the edges after a failure, for `decide::rollback`. `for_waiting` adds more
 //! for changes that have not begun, for `decide::effective_version::ties`. The tests for data and
 //! for clients of a database also serve approvals and verification.

@@ -6,6 +6,9 @@
 //! container to learn if they have finished starting. The counters come from the engine's
 //! statistics and, where renew can see the processes, from `/proc`. Health checks do not count as
 //! work.
+//!
+//! A container is at work if it uses more than 5 % of a processor, or has more than 16 KiB of disk
+//! traffic per second. `decide::verdict::activity` has these thresholds.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
