@@ -6,6 +6,11 @@
 //! otherwise. There are two such reasons. The better one is sight: the kernel lists those with whom a
 //! container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
 //! A container that has only failed a check may work well, and nothing but sight clears it.
+//!
+//! The ties clear two kinds of container, if these call no owner or client that works. The first is
+//! a helper such as a cache: the owners or clients call it, and it has no published port or other
+//! way in from outside. The second calls an owner or client that has failed or has not run, as a
+//! tunnel in front of a crashed `web` does.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};

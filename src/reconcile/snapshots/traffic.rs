@@ -6,6 +6,10 @@
 //! lists each address with which it has exchanged a packet. The kernel drops old entries, so a run
 //! polls that table throughout. The result is never stored: after a kill of renew there is a gap,
 //! and a table with a gap cannot show that two containers never talked.
+//!
+//! The table is `/proc/PID/net/arp`. It also proves nothing after either of two containers has
+//! restarted, for IPv6, or for an owner that takes UDP. renew cannot read it from a container
+//! without `pid: host`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

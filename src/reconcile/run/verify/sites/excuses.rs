@@ -11,6 +11,11 @@
 //!
 //! The last excuse is a proxy such as nginx, which looks the name of `web` up only when it starts.
 //! The new `web` may be good, and a rollback might only give it a third address.
+//!
+//! An old address explains only a timeout or the status 502, 503 or 504. If another container has
+//! got that address, it explains any reply. A proxy that reads its sites from labels learns each
+//! new address. The proxy of a listed site is taken to keep old ones, unless its name, image or
+//! arguments mention Caddy or Traefik.
 
 use super::watched::{OwedBy, Watched};
 use crate::config::Service;
