@@ -1,5 +1,12 @@
 //! The version of an image for people, from its tag, its labels or its variables. All of that is the
 //! text of strangers, so only what looks like a version or a repository is taken.
+//!
+//! An image inherits the labels and the variables of its base. So a version label is ignored if it
+//! has Ubuntu's form, such as `24.04`, or is the same in the old and the new image. It is doubted
+//! (`Owner::PerhapsBase`) if the label for the title or the source names another program, or if
+//! another program's variable has the same version, as `CADDY_VERSION` has in a `shop` that is
+//! built on Caddy. A doubted version can still show that an update is major, but `leap` takes a
+//! small step of it for an unknown one.
 
 mod leap;
 

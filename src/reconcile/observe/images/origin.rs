@@ -5,6 +5,9 @@
 //! only pulled images a registry digest. The containerd store gives one to all, so there the
 //! record, the engine and at last the registry are asked. Such a digest is called *unproven*, and
 //! only images of the containerd store have one.
+//!
+//! An image with such a digest counts as pulled only if renew itself has pulled it or seen it in
+//! the registry, if the engine reports it as pulled (API 1.53), or if the registry has that digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
