@@ -7,9 +7,9 @@
 //! polls that table throughout. The result is never stored: after a kill of renew there is a gap,
 //! and a table with a gap cannot show that two containers never talked.
 //!
-//! The table is `/proc/PID/net/arp`. It also proves nothing after either of two containers has
-//! restarted, for IPv6, or for an owner that takes UDP. renew cannot read it from a container
-//! without `pid: host`.
+//! The table is `/proc/PID/net/arp`. A missing entry also proves nothing after either of the two
+//! containers has restarted, for IPv6, or for an owner that takes UDP. renew cannot read the table
+//! from a container without `pid: host`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
