@@ -169,6 +169,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "push/sender/fleet.rs",
             "sys/net/dns.rs",
             "sys/disk/mount_table.rs",
+            "sys/net/ports.rs",
             "sys/net/ports/inside.rs",
             "sys/process/processes.rs",
             "sys/time/zone.rs",
