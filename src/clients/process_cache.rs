@@ -30,7 +30,7 @@ pub struct ProcessCache {
     pub(super) remote: Arc<RemoteRequests>,
     pub(crate) download: Arc<DownloadSlot>,
     /// The last output of each service's `env_command`.
-    pub(crate) env_outputs: Mutex<BTreeMap<String, EnvOutput>>,
+    pub(crate) command_outputs: Mutex<BTreeMap<String, EnvOutput>>,
     /// The writable mounts in the working tree of each service that has no record yet.
     pub(crate) tree_mounts: Mutex<BTreeMap<String, TreeMounts>>,
     pub(crate) models: ModelSlots,

@@ -46,7 +46,7 @@ pub(crate) struct Verdicts {
     /// Those that this run has acted on.
     pub acted_on: Keys,
     /// Those whose containers no run has accepted yet.
-    pub unproven: Keys,
+    pub unverified: Keys,
     /// Those whose containers have exited with 0.
     pub completed: Keys,
     /// The one-shots among them that the change has created.
@@ -139,7 +139,7 @@ impl Verdicts {
         let mut open: Keys = self.undecided.keys().cloned().collect();
         if !open.is_empty() {
             let is_fresh = !open.is_disjoint(&self.acted_on);
-            let parts = self.changed.all.iter().filter(|key| self.unproven.contains(key));
+            let parts = self.changed.all.iter().filter(|key| self.unverified.contains(key));
             open.extend(parts.filter(|key| is_fresh || !self.acted_on.contains(key)).cloned());
         }
         open

@@ -62,7 +62,7 @@ pub(crate) enum SnapshotFor {
 
 /// Listed data with its owners and their clients. It is copied at one moment, and goes back as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Circle {
+pub(crate) struct DataGroup {
     pub places: BTreeSet<PathBuf>,
     pub members: Keys,
 }
@@ -123,7 +123,7 @@ impl DataTies {
 
     /// The data that is connected to these compose services through owners and clients. A proxy with data
     /// takes along what it calls, since it may be a client, but is not stopped for the others.
-    pub fn circle(&self, keys: &Keys) -> Circle {
+    pub fn group_of(&self, keys: &Keys) -> DataGroup {
         let tied =
             keys.iter().filter(|key| self.needs_snapshot(key, SnapshotFor::OwnersAndClients));
         let members = closure(tied.cloned(), |key| {
@@ -134,7 +134,7 @@ impl DataTies {
             });
             &others | &self.owners_of(key)
         });
-        Circle {
+        DataGroup {
             places: members.iter().flat_map(|key| self.members[key].writes.clone()).collect(),
             members,
         }
@@ -150,15 +150,15 @@ impl DataTies {
         closure(keys.clone(), |key| self.graph.sources(&[Edge::Joins], key))
     }
 
-    /// The members of a circle that stay down until a change is judged: the unchanged clients of unchanged
+    /// The members of a group that stay down until a change is judged: the unchanged clients of unchanged
     /// owners that nobody reaches, and that nothing which runs needs.
-    pub fn held(&self, circle: &Circle, parts: &Parts) -> Keys {
-        let mut held = &(&circle.members - &parts.acted_on) - &parts.in_demand;
+    pub fn held(&self, group: &DataGroup, parts: &Parts) -> Keys {
+        let mut held = &(&group.members - &parts.acted_on) - &parts.in_demand;
         held.retain(|key| {
             !self.owners_of(key).is_subset(&parts.changed) && self.reach(key).is_none()
         });
-        let mut running = &parts.running - &self.with_sidecars(&circle.members);
-        running.extend(&circle.members - &held);
+        let mut running = &parts.running - &self.with_sidecars(&group.members);
+        running.extend(&group.members - &held);
         running.extend(parts.acted_on.clone());
         let needed = closure(running, |key| self.calls(key));
         self.with_sidecars(&(&held - &needed))

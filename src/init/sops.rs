@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::discover::tree::{Tree, folder_of, is_called, listed, name_of};
 use super::draft::Draft;
 use crate::problem::Problem;
-use crate::problem::foreign::decrypt::{SopsFormat, sops_ending, sops_format};
+use crate::problem::foreign::decrypt::{SopsFormat, extension_if_sops, sops_format};
 use crate::stacks::stack::encrypted_env;
 use crate::sys::container;
 use crate::sys::disk::path::{is_yaml, normal};
@@ -71,7 +71,7 @@ fn encrypted_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
             found.extend(paths.map(|path| normal(&folder_of(&file).join(path))));
         }
     }
-    found.retain(|file| tree.files.contains(file) && sops_ending(&tree.text(file)).is_some());
+    found.retain(|file| tree.files.contains(file) && extension_if_sops(&tree.text(file)).is_some());
     found
 }
 

@@ -1,5 +1,5 @@
-//! Fits a text into the limit of a receiver. Its pieces give way in the order of their worth, so what
-//! to do stays, wherever it stands.
+//! Fits a text into the limit of a receiver. The least important pieces are shortened first, so the
+//! advice survives wherever it is in the text.
 
 /// The part that a piece plays in a notice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,15 +11,14 @@ pub(super) enum Role {
     Message,
     /// The title, what runs now, and the words of a template.
     Frame,
-    /// Advice within the message, as that of a refusal.
-    WayOut,
+    InlineAdvice,
     Advice,
     /// The label of the advice, and what it has in backquotes.
     Command,
 }
 
-/// The cuts in their order, each with the percentage of the limit that it leaves to its role. In the
-/// end three quarters are free for the advice, and the reader still learns what it is about.
+/// The cuts in their order, each with the percentage of the limit that its role keeps at least. A
+/// `Command` is never cut here, and the reader still learns what the notice is about.
 const CUTS: [(Role, usize); 8] = [
     (Role::Quotation, 30),
     (Role::Detail, 0),
@@ -27,13 +26,13 @@ const CUTS: [(Role, usize); 8] = [
     (Role::Quotation, 0),
     (Role::Message, 5),
     (Role::Frame, 10),
-    (Role::WayOut, 10),
+    (Role::InlineAdvice, 10),
     (Role::Advice, 10),
 ];
 
 const ELLIPSIS: &str = "…";
 
-/// A stretch of text that loses its end in a cut. So a line break belongs to the piece after it.
+/// A stretch of text. It is truncated at its end, so a line break goes at the start of the next piece.
 pub(super) struct Piece {
     pub role: Role,
     pub text: String,
@@ -51,8 +50,8 @@ impl Piece {
         if bytes_max <= ELLIPSIS.len() {
             return self.text.clear();
         }
+        // One byte is left to close a code span, which would swallow the text up to the next command.
         self.text = cut(&self.text, bytes_max - 1);
-        // An open code span would swallow the text up to the next command.
         if !self.text.matches('`').count().is_multiple_of(2) {
             self.text.push('`');
         }
@@ -65,7 +64,7 @@ pub(super) fn fit(mut pieces: Vec<Piece>, bytes_max: usize) -> String {
         let (own, others): (Vec<_>, Vec<_>) = pieces.iter_mut().partition(|it| it.role == role);
         let taken = others.iter().map(|piece| piece.text.len()).sum();
         let free = bytes_max.saturating_sub(taken);
-        share(own, free.max(bytes_max * percent / 100));
+        shorten_evenly(own, free.max(bytes_max * percent / 100));
     }
     cut(&join(pieces), bytes_max)
 }
@@ -76,7 +75,7 @@ pub(super) fn join(pieces: Vec<Piece>) -> String {
 }
 
 /// Shares out some bytes evenly. What a short piece does not need goes to the longer ones.
-fn share(mut pieces: Vec<&mut Piece>, mut bytes: usize) {
+fn shorten_evenly(mut pieces: Vec<&mut Piece>, mut bytes: usize) {
     pieces.sort_by_key(|piece| piece.text.len());
     let count = pieces.len();
     for (index, piece) in pieces.into_iter().enumerate() {

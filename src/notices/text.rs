@@ -94,8 +94,8 @@ fn message_pieces(text: &str) -> Vec<Piece> {
     let clause = text[..command].rfind("; ").unwrap_or(command);
     vec![
         Piece::new(Role::Message, &text[..clause]),
-        Piece::new(Role::WayOut, &text[clause..command]),
-        Piece::new(Role::WayOut, &text[command..]),
+        Piece::new(Role::InlineAdvice, &text[clause..command]),
+        Piece::new(Role::InlineAdvice, &text[command..]),
     ]
 }
 

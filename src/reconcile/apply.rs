@@ -9,7 +9,6 @@
 //! the next call continues from `Remaining`.
 
 mod batch;
-pub mod blind;
 pub mod changed_networks;
 mod compose_up;
 mod drain;
@@ -30,6 +29,7 @@ mod stack_waves;
 mod start;
 pub mod vacate;
 mod wave;
+pub mod without_plan;
 mod work;
 
 use std::collections::BTreeMap;

@@ -73,7 +73,7 @@ pub struct Observation {
     pub record: Record,
     /// The compose services of those attempts and of the outgoing containers. They are not verified
     /// yet.
-    pub unproven: BTreeSet<ServiceKey>,
+    pub unverified: BTreeSet<ServiceKey>,
     /// The containers that renew has stopped as orphans.
     pub stopped_orphans: StoppedOrphans,
 }
@@ -189,9 +189,9 @@ pub fn observe(
     // Bring a copy of the record up to date with the containers. A compose service with an outgoing
     // container is unverified, unless a rollback is returning to that container.
     let record = &with_restarted(record, &containers, &stopped_orphans);
-    let (mut record, mut unproven) =
+    let (mut record, mut unverified) =
         with_attempts(cx, stacks, desired, record, &containers, &mut joins);
-    unproven
+    unverified
         .extend(outgoing.iter().filter(|it| !outgoing::returns(it, &record)).map(Container::key));
     topology::forget(clients, desired, &containers, &mut record)?;
     elsewhere::forget_vanished(&mut record);
@@ -239,14 +239,14 @@ pub fn observe(
     let images = images_of(scope, &facts, &mut record)?;
     // Keep the findings about exited containers, and collect the remaining facts.
     (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
-    let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unproven)?;
-    let mut begun = begun_changes(&record, &facts, &outgoing, &unproven);
+    let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unverified)?;
+    let mut begun = begun_changes(&record, &facts, &outgoing, &unverified);
     begun.extend(stopped_orphans.unfinished(&containers, &facts, &record, &declared));
     // These are the files that a power cut had damaged when a container started.
     let torn = torn_files::by_container(&cx.state);
     let observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
-    Ok(Observation { observed, containers, outgoing, record, unproven, stopped_orphans })
+    Ok(Observation { observed, containers, outgoing, record, unverified, stopped_orphans })
 }
 
 /// What decides which images a run needs.
@@ -376,7 +376,7 @@ fn begun_changes(
     record: &Record,
     facts: &[ContainerFact],
     outgoing: &[Container],
-    unproven: &BTreeSet<ServiceKey>,
+    unverified: &BTreeSet<ServiceKey>,
 ) -> BTreeSet<ServiceKey> {
     let begun = record.attempts.iter();
     let begun = begun
@@ -385,7 +385,7 @@ fn begun_changes(
         begun.chain(outgoing.iter().map(Container::key)).collect();
     // Starting a new container that somebody has stopped since is no part of the change.
     for fact in facts.iter().filter(|fact| matches!(fact.state, ContainerState::Stopped(_))) {
-        if unproven.contains(&fact.key()) {
+        if unverified.contains(&fact.key()) {
             begun.remove(&fact.key());
         }
     }

@@ -174,9 +174,9 @@ fn record_service(
         return None;
     }
     let change = definition_change(deployment, key, action, declared)?;
-    // An earlier run's change was verified (it was `unproven`), but this run's has not begun.
+    // An earlier run's change was verified, but this run's has not begun.
     if action.makes()
-        && deployment.observation.unproven.contains(key)
+        && deployment.observation.unverified.contains(key)
         && !deployment.tried.iter().any(|it| it.belongs_to(key))
     {
         return past.cloned();
@@ -230,7 +230,7 @@ fn definition_change(
             .any(|it| action.containers.contains(&it.id.0)),
         Step::Start | Step::Recreate | Step::Signal => false,
     };
-    let needs_verdict = !is_done || deployment.observation.unproven.contains(key);
+    let needs_verdict = !is_done || deployment.observation.unverified.contains(key);
     match deployment.verdicts.get(key) {
         _ if deployment.open.contains(key) => return None,
         Some(Verdict::Bad(_) | Verdict::Undecided(_)) => return None,
@@ -439,7 +439,7 @@ pub fn declared_record(
     unmoved: &Unmoved,
 ) -> Option<ServiceRecord> {
     // Its change has to wait, so the stack has its recorded definition in place of git's.
-    if stack.recorded.contains(name) {
+    if stack.kept_at_release.contains(name) {
         return past.cloned();
     }
     let value = stack.model().service(name)?;

@@ -45,7 +45,7 @@ use crate::answers;
 use crate::clients::tracker::Tracker;
 use crate::config::Service;
 use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::apply::blind;
+use crate::reconcile::apply::without_plan;
 use crate::reconcile::context::Context;
 use crate::reconcile::helper::{self, task::HelperTask};
 use crate::reconcile::record::{compared, history};
@@ -368,7 +368,7 @@ impl Run {
         // A newer renew has written the record, so this one cannot use it and the run fails. It
         // still starts the stopped containers of that record, so that they do not stay down.
         if record.as_ref().is_err_and(|problem| problem.cause == Cause::StateNewer)
-            && let Err(problem) = blind::start_stopped(cx.clients, &cx.state, service)
+            && let Err(problem) = without_plan::start_stopped(cx.clients, &cx.state, service)
         {
             log::warn!("{name}: {problem}");
         }
@@ -391,7 +391,7 @@ impl Locked {
     /// turn.
     fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
         // Take another sample of the traffic, if one is due.
-        self.traffic.get_mut().keep_up(cx.clients);
+        self.traffic.get_mut().poll_if_due(cx.clients);
         let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
         let scope = RunScope { traffic, compared, ..RunScope::sync(cx, service, &self.lock) };
         let mut record = LockedRecord::new(scope, &self.lock, &mut self.record);

@@ -114,7 +114,7 @@ pub struct ResolverMemory {
     /// The ids of the mounted files and folders in which earlier models have found no LFS pointer.
     without_pointers: RefCell<BTreeSet<String>>,
     /// The results of `env_command` by service, and of `decrypt_command` by service and file.
-    env_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
+    command_outputs: RefCell<BTreeMap<String, Result<Vec<u8>, Problem>>>,
 }
 
 impl ResolverMemory {

@@ -55,7 +55,7 @@ pub struct Stack {
     pub resolved: Resolved,
     /// The compose services whose deployed definition replaces git's in this model, because their
     /// change has to wait.
-    pub recorded: BTreeSet<String>,
+    pub kept_at_release: BTreeSet<String>,
     initial_inputs_sha256: String,
 }
 
@@ -64,7 +64,7 @@ impl Stack {
     /// inputs that git does not track, such as a `.env` on the host.
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
         let initial_inputs_sha256 = inputs(&resolved, &spec);
-        Stack { spec, resolved, recorded: BTreeSet::new(), initial_inputs_sha256 }
+        Stack { spec, resolved, kept_at_release: BTreeSet::new(), initial_inputs_sha256 }
     }
 
     /// Returns the hash of compose's inputs as the next run will compute it.

@@ -36,7 +36,7 @@ pub struct PushedSync {
 
 impl PushPasses for PushedSync {
     fn clients(&self, config: &Config, stop: &Stop) -> Clients<'_> {
-        // A host that takes no pushes has to ask its remote, which may have the fix by now.
+        // A host that takes no pushes has to fetch its branch, and `Wanted` makes it do so.
         let takes_pushes = config.push.follow != Some(PushFollow::Branch);
         let trigger = if takes_pushes { PUSH_TRIGGER } else { Trigger::Wanted.name() };
         clients(&self.clock, config, stop.clone()).triggered_by(trigger)

@@ -36,15 +36,14 @@ const OWN_GIT_VERBS: &[&str] =
 pub struct Origin<'a> {
     /// Its name in the fleet.
     pub name: &'a str,
-    /// Its name for ssh.
-    pub(super) machine: String,
+    pub(super) ssh_host: String,
 }
 
 impl<'a> Origin<'a> {
     /// The host of this name.
     pub fn of(fleet: &Fleet, name: &'a str) -> Origin<'a> {
         let address = fleet.host(name).ok().and_then(|host| HostAddress::parse(&host.address));
-        Origin { name, machine: address.map_or_else(|| name.to_owned(), |address| address.host) }
+        Origin { name, ssh_host: address.map_or_else(|| name.to_owned(), |address| address.host) }
     }
 
     /// Rewrites each command in backquotes.
@@ -85,7 +84,7 @@ impl<'a> Origin<'a> {
     }
 
     fn by_ssh(&self, command: &str) -> String {
-        format!("ssh {} {}", shell_word(&self.machine), shell_word(command))
+        format!("ssh {} {}", shell_word(&self.ssh_host), shell_word(command))
     }
 }
 
@@ -95,7 +94,7 @@ mod tests {
 
     #[test]
     fn each_command_works_where_it_is_shown() {
-        let origin = Origin { name: "web1", machine: "10.0.0.1".to_owned() };
+        let origin = Origin { name: "web1", ssh_host: "10.0.0.1".to_owned() };
         for (there, here) in [
             ("renew retry shop", "renew push retry web1 shop"),
             ("renew accept", "renew push accept web1 app"),

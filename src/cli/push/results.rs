@@ -327,7 +327,7 @@ mod tests {
 
     #[test]
     fn the_wrong_verb_leads_to_the_right_one() {
-        let origin = Origin { name: "web1", machine: String::new() };
+        let origin = Origin { name: "web1", ssh_host: String::new() };
         let order = FollowRequest { service: "app".to_owned() };
         let waits =
             json!({ "action": "none", "reason": "deferred", "detail": "`renew approve app`" });

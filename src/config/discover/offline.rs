@@ -22,12 +22,13 @@ pub(crate) fn with_working_tree(
     }
     loaded.config = loaded.config.with_folders(folders);
     let (config, mut marks) = (&loaded.config, Vec::new());
-    let mut is_idle = vec![true; config.discovery.entries.len()];
+    let mut matched_nothing = vec![true; config.discovery.entries.len()];
     for (index, service) in config.services.iter().enumerate() {
         let Some(member) = &service.discovered else { continue };
-        let Some(at) = config.entry_of(&member.folder) else { continue };
-        let entry = &config.discovery.entries[at];
-        is_idle[at] = false;
+        let Some(entry_index) = config.entry_of(&member.folder) else { continue };
+        let entry = &config.discovery.entries[entry_index];
+        matched_nothing[entry_index] = false;
+        // The marks of the scripts are in the order of the scripts themselves.
         let mut scripts = service.pre_script.iter().chain(&service.clean_script).cloned();
         for mut mark in entry.marks.iter().cloned() {
             if let PlaceKind::Script(script) = &mut mark.subject {
@@ -40,13 +41,14 @@ pub(crate) fn with_working_tree(
             Mark { service: index, subject: PlaceKind::ComposeFile(file), path, offset }
         }));
     }
-    for (entry, is_idle) in config.discovery.entries.iter().zip(is_idle) {
+    for (entry, matched_nothing) in config.discovery.entries.iter().zip(matched_nothing) {
         let mut sink = Sink::default();
-        if is_idle && let Some(problem) = doubt(config, entry) {
-            sink.warning(entry.position.1, &entry.position.0, problem);
+        if matched_nothing && let Some(problem) = no_match_warning(config, entry) {
+            let (path, offset) = &entry.position;
+            sink.warning(*offset, path, problem);
         }
-        let (warnings, pattern) =
-            (sink.finish(path_as_given, &loaded.text).1, entry.pattern.to_string());
+        let (_, warnings) = sink.finish(path_as_given, &loaded.text);
+        let pattern = entry.pattern.to_string();
         if !config.acknowledges(Some(&entry.template), &Cause::NoEffect) {
             loaded.warnings.extend(warnings.into_iter().map(|warning| warning.about(&pattern)));
         }
@@ -67,8 +69,7 @@ pub(crate) fn with_working_tree(
     loaded
 }
 
-/// Warns of an entry that has made no service.
-fn doubt(config: &Config, entry: &Entry) -> Option<ValueError> {
+fn no_match_warning(config: &Config, entry: &Entry) -> Option<ValueError> {
     let hint = "a match is a folder with a compose.yaml; \"apps/*\" are those in apps";
     (config.repo.dir.is_dir() && entry.template.runs_on(&[env::hostname()]))
         .then(|| ValueError::new("finds no stack for this host", hint))

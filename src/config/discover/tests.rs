@@ -19,7 +19,7 @@ fn catalogue(folders: &str) -> Catalogue {
 /// The names of the services, with `-` before one that leaves, and `!` for each clash.
 fn names(config: &Config) -> String {
     let mark = |is_leaving| if is_leaving { "-" } else { "" };
-    let names = config.services.iter().map(|it| format!("{}{}", mark(it.is_leaving()), it.name));
+    let names = config.services.iter().map(|it| format!("{}{}", mark(it.has_left_git()), it.name));
     let clashes = config.discovery.clashes.iter().map(|_| "!".to_owned());
     names.chain(clashes).collect::<Vec<_>>().join(" ")
 }

@@ -202,7 +202,7 @@ impl Service {
     }
 
     /// Returns true if its folder has left git, and it is to be taken down.
-    pub(crate) fn is_leaving(&self) -> bool {
+    pub(crate) fn has_left_git(&self) -> bool {
         self.discovered.as_ref().is_some_and(|member| member.departure.is_some())
     }
 

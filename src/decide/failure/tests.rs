@@ -23,7 +23,7 @@ fn verdicts(text: &str) -> Verdicts {
         run.still_served.extend(when("served"));
         run.restorable.extend(when("copied"));
         run.acted_on.insert(key(words[0]));
-        run.unproven.insert(key(words[0]));
+        run.unverified.insert(key(words[0]));
         run.changed.all.insert(key(words[0]));
         run.changed.worth_keeping.extend(when("data"));
         run.changed.ties.add(&key(words[0]), Edge::DependsOn, needs);

@@ -68,13 +68,13 @@ fn a_copy_takes_what_is_connected_and_holds_who_can_wait() {
         ("app /d, caddy /c >app port proxy", "app", "/d", "app", ""),
     ] {
         let (ties, changed) = (stack(text), keys(changed));
-        let circle = ties.circle(&changed);
-        let found: Vec<_> = circle.places.iter().map(|it| it.display().to_string()).collect();
-        let groups = ties.in_order(&ties.with_sidecars(&circle.members));
+        let group = ties.group_of(&changed);
+        let found: Vec<_> = group.places.iter().map(|it| it.display().to_string()).collect();
+        let groups = ties.in_order(&ties.with_sidecars(&group.members));
         let groups: Vec<_> = groups.iter().map(names).collect();
         let running = ties.select(|_, _| true);
         let parts = Parts { acted_on: changed.clone(), changed, running, ..Parts::default() };
-        let found = [found.join(" "), groups.join(", "), names(&ties.held(&circle, &parts))];
+        let found = [found.join(" "), groups.join(", "), names(&ties.held(&group, &parts))];
         assert_eq!(found, [places, order, held], "{text}");
     }
 }
@@ -91,15 +91,15 @@ fn with_start_first_only_an_owner_takes_a_copy() {
 #[test]
 fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
     let ties = stack("db /d, app >db, worker >db");
-    let circle = ties.circle(&keys("app"));
+    let group = ties.group_of(&keys("app"));
     let mut parts = Parts { acted_on: keys("app db"), changed: keys("app"), ..Parts::default() };
-    assert_eq!(names(&ties.held(&circle, &parts)), "worker");
+    assert_eq!(names(&ties.held(&group, &parts)), "worker");
     parts.in_demand = keys("worker");
-    assert_eq!(names(&ties.held(&circle, &parts)), "");
+    assert_eq!(names(&ties.held(&group, &parts)), "");
 }
 
 /// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with
-/// a failed check. The compose services outside the circle all run, in one network with its members.
+/// a failed check. The compose services outside the group all run, in one network with its members.
 fn since_snapshot(
     ties: &DataTies,
     ran: &str,
@@ -111,7 +111,7 @@ fn since_snapshot(
         since.ran.extend(keys(names).into_iter().map(|key| (key, how)));
     }
     let up = Keys::from_iter(since.ran.keys().cloned());
-    let members = ties.circle(&up).members;
+    let members = ties.group_of(&up).members;
     since.down = &members - &up;
     since.beside = &ties.select(|_, _| true) - &members;
     for key in &up {

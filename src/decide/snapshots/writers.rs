@@ -22,7 +22,7 @@ use crate::decide::plan::ServiceKey;
 /// What has run since a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct SinceSnapshot {
-    /// The members of its circle that have run, and in which version.
+    /// The members of its group that have run, and in which version.
     pub ran: BTreeMap<ServiceKey, Ran>,
     /// The members that have not run.
     pub down: Keys,

@@ -174,7 +174,7 @@ impl ExitLog {
     }
 
     /// Returns true if the last exit was planned.
-    pub fn rests(&self, soak: Duration) -> bool {
+    pub fn has_planned_exit(&self, soak: Duration) -> bool {
         self.exits.last().is_some_and(|exit| exit.is_planned(soak))
     }
 
@@ -192,7 +192,7 @@ impl ExitLog {
     /// Returns true if the container is in a crash loop `now`. One that has outlived its previous run by
     /// far has recovered.
     pub fn is_loop(&self, phase: Phase, soak: Duration, now: DateTime<Utc>) -> bool {
-        if self.restarts < RESTARTS_MAX || self.rests(soak) {
+        if self.restarts < RESTARTS_MAX || self.has_planned_exit(soak) {
             return false;
         }
         let Some(last) = self.exits.last() else {

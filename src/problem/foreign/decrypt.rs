@@ -64,7 +64,7 @@ pub(crate) fn has_mac(text: &str) -> bool {
 }
 
 /// The ending of a name under which sops reads a text, if that is a whole file of sops.
-pub(crate) fn sops_ending(text: &str) -> Option<&'static str> {
+pub(crate) fn extension_if_sops(text: &str) -> Option<&'static str> {
     match sops_format(text) {
         _ if !has_mac(text) => None,
         Some(SopsFormat::Dotenv) => Some("env"),

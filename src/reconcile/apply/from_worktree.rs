@@ -224,11 +224,11 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
 /// version.
 fn is_as_resolved(apply: &Apply<'_>, stack: &Stack) -> bool {
     // All files are at the target commit, and the model is that commit's own: it is not the last
-    // one that resolved, and has no deployed definition in place of git's
-    // (`recorded`). If paths were redirected into the export, compose may read other files here.
+    // one that resolved, and has no deployed definition in place of git's.
+    // If paths were redirected into the export, compose may read other files here.
     apply.tree == Tree::Follows
         && apply.stacks.resolve_error.is_none()
-        && stack.recorded.is_empty()
+        && stack.kept_at_release.is_empty()
         && !stack.resolved.is_redirected
         && untracked_unchanged(stack, &apply.worktree_root)
 }

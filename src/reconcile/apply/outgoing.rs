@@ -54,10 +54,8 @@ pub(super) fn can_put_back(work: &StackWork<'_>, key: &ServiceKey) -> bool {
             || past.image_id == old.image_id.0
                 && old.config_hash.as_ref().is_some_and(|hash| past.labels.contains(hash))
     };
-    // The stack lists a compose service as `recorded` if it is to have the definition of its
-    // release instead of git's.
     observation.is_still_served(key)
-        && work.stack.recorded.contains(&key.service)
+        && work.stack.kept_at_release.contains(&key.service)
         && serving(observation.outgoing_of(key)).into_iter().all(is_recorded)
 }
 

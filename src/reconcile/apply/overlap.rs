@@ -60,10 +60,10 @@ impl Overlap {
         let (old, new): (Vec<_>, Vec<_>) =
             own.cloned().partition(|it| is_outgoing(it, project_containers));
         // Only a run that reaches a verdict on the new containers may end the overlap. It has an
-        // action for them, or verifies what an earlier run has left `unproven`. A compose service
+        // action for them, or verifies what an earlier run has left unverified. A compose service
         // with `mode: "observe"` is never touched.
         let is_judged = work.acting.contains_key(name)
-            || work.apply.observation.unproven.contains(&old.first()?.key());
+            || work.apply.observation.unverified.contains(&old.first()?.key());
         let may_act = is_judged && work.services.get(name)?.policy.changes != Changes::Observed;
         let overlap = Overlap { name: name.to_owned(), old, new, watch: None, phase: Phase::Soak };
         (may_act && !overlap.old.is_empty()).then_some(overlap)

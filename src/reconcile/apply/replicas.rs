@@ -230,14 +230,14 @@ fn replace(
 /// Returns true if a rollback can leave a container alone: the failed change never reached it.
 fn is_spared(work: &StackWork<'_>, action: &Action, container: &Container) -> bool {
     let name = &action.compose_service;
-    // The compose service goes back to its release (`recorded`), only for its image or definition,
+    // The compose service goes back to its release, only for its image or definition,
     // and shares nothing with another container. This container works and is of that release.
     let mut ties = work.services.get(name).into_iter().flat_map(|declared| &declared.ties);
-    work.stack.recorded.contains(name)
+    work.stack.kept_at_release.contains(name)
         && matches!(action.reason, Reason::Image | Reason::Config)
         && ties.all(|tie| tie.shared == Shared::Restarts)
         && work.apply.observation.works(container)
-        && !work.apply.observation.unproven.contains(&action.key())
+        && !work.apply.observation.unverified.contains(&action.key())
         && is_recorded(work, container)
 }
 

@@ -98,7 +98,7 @@ pub fn blocked_by_unhealthy(
             let needed = ServiceKey::new(&action.project, dependency);
             // If the dependency has a change that is not verified yet, this run verifies it first,
             // and its dependents wait for that verdict.
-            let is_open = observation.unproven.contains(&needed)
+            let is_open = observation.unverified.contains(&needed)
                 && observation.record.attempt(&needed).is_some_and(|attempt| !attempt.ended);
             if *condition == Condition::Healthy
                 && !is_open

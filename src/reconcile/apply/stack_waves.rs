@@ -153,7 +153,7 @@ fn ready<'w>(
     wave
 }
 
-/// Lists the services that have an action, and the others that must be verified first: unproven
+/// Lists the services that have an action, and the others that must be verified first: unverified
 /// changes of an interrupted or failed run, running one-shots that others wait for, and starting
 /// services that others need healthy.
 fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<String> {
@@ -171,7 +171,7 @@ fn acting_and_watched(work: &StackWork<'_>, verdicts: &Verdicts) -> BTreeSet<Str
         let must_get_healthy = work.apply.sequence == Sequence::Forward
             && work.is_needed_healthy(name)
             && observation.is_starting(&key);
-        let is_watched = must_complete || must_get_healthy || observation.unproven.contains(&key);
+        let is_watched = must_complete || must_get_healthy || observation.unverified.contains(&key);
         if is_watched && !verdicts.contains_key(&key) {
             names.insert(name.clone());
         }

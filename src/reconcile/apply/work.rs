@@ -202,7 +202,7 @@ pub(super) fn subject(
     // A member of a wave without an action may be a change that an earlier run has left unverified.
     let origin = match action {
         Some(action) if action.step == Step::Signal => Watched::Signal,
-        None if observation.unproven.contains(&key) => Watched::EarlierRun,
+        None if observation.unverified.contains(&key) => Watched::EarlierRun,
         Some(_) | None => Watched::ThisRun,
     };
     let timeout = work.apply.service.verify.timeout;

@@ -107,12 +107,12 @@ impl Context<'_> {
         // If `service` has left git, such a service counts only if it may be the same stack under a
         // new name.
         let others = others.filter(|other| {
-            !service.is_leaving()
+            !service.has_left_git()
                 || self.declared_by(other, lock).is_ok()
                 || self.may_succeed(other, service)
         });
         let mut declared = self.declared_by_all(others, lock)?;
-        if self.config.discovers() && !service.is_leaving() {
+        if self.config.discovers() && !service.has_left_git() {
             for key in self.of_departed_stacks() {
                 declared.entry(key.project).or_default().insert(key.service);
             }
@@ -133,7 +133,7 @@ impl Context<'_> {
             &config.identifying_files(),
             &config.heirs(),
         );
-        let leaving = config.here().filter(|it| it.is_leaving()).map(|it| it.name.as_str());
+        let leaving = config.here().filter(|it| it.has_left_git()).map(|it| it.name.as_str());
         let mut keys = Vec::new();
         for name in former.removed.iter().map(String::as_str).chain(leaving) {
             keys.extend(state.record(name).unwrap_or_default().services().map(|(key, _)| key));

@@ -101,7 +101,7 @@ pub(super) fn state_of(
     // success of a one-shot and also a server's answer to `docker stop`. For other codes it does
     // unless `heal` starts every container anyway.
     let matters = code == 0 || heal != Heal::All;
-    if !matters || !was_stopped(clients, &exited, &record.stopped)? {
+    if !matters || !was_stopped_on_purpose(clients, &exited, &record.stopped)? {
         return Ok(ContainerState::Exited(code));
     }
     if heal != Heal::All {
@@ -145,7 +145,7 @@ pub(crate) fn suspended_by(
     if inspected.state != State::Exited || clients.own_stops.borrow().contains(&inspected.id.0) {
         return Ok(None);
     }
-    Ok(was_stopped(clients, inspected, recorded)?.then_some(tool))
+    Ok(was_stopped_on_purpose(clients, inspected, recorded)?.then_some(tool))
 }
 
 /// Returns true if an exited container was stopped on purpose. The `recorded` stops and the
@@ -154,7 +154,7 @@ pub(crate) fn suspended_by(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub fn was_stopped(
+pub fn was_stopped_on_purpose(
     clients: &Clients<'_>,
     inspected: &Inspected,
     recorded: &Stops,

@@ -148,7 +148,7 @@ pub(super) fn to_recreate(
     desired: &Desired,
     record: &Record,
     containers: &[Container],
-    unproven: &BTreeSet<ServiceKey>,
+    unverified: &BTreeSet<ServiceKey>,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut ids = BTreeSet::new();
     for container in containers.iter().filter(|it| as_listed(record, it) == Health::Unhealthy) {
@@ -156,7 +156,7 @@ pub(super) fn to_recreate(
         let acts = desired.service(&key).is_some_and(|it| it.policy.recreate_on.unhealthy);
         // The list is a free hint; the inspection decides.
         if acts
-            && !unproven.contains(&key)
+            && !unverified.contains(&key)
             && clients.engine()?.inspect(&container.id)?.is_some_and(|it| it.is_unhealthy())
         {
             ids.insert(container.id.0.clone());

@@ -31,7 +31,7 @@ pub fn apply_attempts(
     has_configs_and_secrets: impl Fn(&Container, &ServiceRecord) -> bool,
 ) -> (Record, BTreeSet<ServiceKey>) {
     let mut updated = record.clone();
-    let mut unproven = BTreeSet::new();
+    let mut unverified = BTreeSet::new();
     for (project, services) in &record.attempts {
         for (name, attempt) in services {
             let key = ServiceKey::new(project, name);
@@ -85,7 +85,7 @@ pub fn apply_attempts(
                 if attempt.is_reopened()
                     && present.iter().any(|it| !attempt.before.contains(&it.id.0))
                 {
-                    unproven.insert(key);
+                    unverified.insert(key);
                 }
                 continue;
             }
@@ -104,10 +104,10 @@ pub fn apply_attempts(
             }
             let project_record = updated.projects.entry(project.clone()).or_default();
             project_record.services.insert(name.clone(), as_released);
-            unproven.insert(key);
+            unverified.insert(key);
         }
     }
-    (updated, unproven)
+    (updated, unverified)
 }
 
 /// Returns true if a container fits a `goal`, and has an image or a definition that the `release`

@@ -179,7 +179,8 @@ impl ByHand {
         for (index, files) in service.stacks.iter().enumerate() {
             let spec = StackSpec::new(service, files, resolver.git().base());
             resolver.begin_stack(&spec)?;
-            let plain_files = PlainFiles::lay_out(service, &spec, env, resolver, clients)?;
+            let plain_files =
+                PlainFiles::decrypt_into_export(service, &spec, env, resolver, clients)?;
             if plain_files.is_empty() && tree == Tree::Released {
                 continue;
             }

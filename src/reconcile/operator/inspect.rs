@@ -25,7 +25,7 @@ use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::verify::coverage::{self, Gap};
 use crate::secrets;
 use crate::stacks::model::privileges::all_asked_paths;
-use crate::stacks::resolve::decrypt::{Use, decrypt};
+use crate::stacks::resolve::decrypt::{ReadBy, decrypt};
 use crate::stacks::stack::desired::read_desired;
 use crate::stacks::stack::ignored_keys::misreadings;
 use crate::stacks::stack::providers::{made_by, taken_by};
@@ -162,7 +162,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     // The stack may come from the cache, which does not show that the key is still there. So each
     // encrypted file is decrypted once more.
     for file in stacks.list.iter().flat_map(|stack| &stack.resolved.decrypted) {
-        decrypt(service, file, Use::Mount, &cx.resolver, cx.clients)?;
+        decrypt(service, file, ReadBy::Container, &cx.resolver, cx.clients)?;
     }
     let facts = stacks.list.iter().map(|stack| StackFacts {
         project: stack.project().to_owned(),

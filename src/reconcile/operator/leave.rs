@@ -33,10 +33,10 @@ use crate::sys::disk::fs::{read_own, text_or_empty};
 use crate::text::sanitize::{shell_word, short_id};
 
 /// The shell variable with the path of the output of `env_command`, as it is written in a command.
-const ENV_VARIABLE: &str = "\"$f\"";
+const ENV_FILE_PLACEHOLDER: &str = "\"$f\"";
 
 /// The variables that compose also gets from renew, and one that every shell sets.
-const KEPT_VARIABLES: &[&str] = &["PATH", "HOME", "PWD", "LANG", "DOCKER_CONFIG", "_"];
+const NEVER_UNSET: &[&str] = &["PATH", "HOME", "PWD", "LANG", "DOCKER_CONFIG", "_"];
 
 /// The way to carry on with one stack by hand.
 pub struct Handback {
@@ -70,6 +70,7 @@ pub fn leave(
     pause: Option<&Pause>,
 ) -> Result<Vec<Handback>, Problem> {
     let compose = clients.compose()?;
+    // Without the engine this fails before anything has changed.
     clients.engine()?;
     let state = StateDir::at(&config.state_dir);
     let services: Vec<&Service> = only.map_or_else(|| config.here().collect(), |one| vec![one]);
@@ -152,20 +153,21 @@ fn hand_back(
     let plain = Service { decrypt_command: Vec::new(), decrypt_files: false, ..service.clone() };
     let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
     let state = StateDir::at(&config.state_dir);
-    let variable = Some(Path::new(ENV_VARIABLE)).filter(|_| !service.env_command.is_empty());
+    let variable =
+        Some(Path::new(ENV_FILE_PLACEHOLDER)).filter(|_| !service.env_command.is_empty());
     let mut stacks = Vec::new();
     for (index, scope) in
         scopes(config, service, variable.or(service.env_file.as_deref())).iter().enumerate()
     {
-        let tried = by_hand.as_ref().and_then(|by_hand| by_hand.scopes.get(index));
-        let recreates = tried.and_then(|scope| compose.would_recreate(scope, DEADLINE));
+        let dry_run_scope = by_hand.as_ref().and_then(|by_hand| by_hand.scopes.get(index));
+        let recreates = dry_run_scope.and_then(|scope| compose.would_recreate(scope, DEADLINE));
         let up = up_command(clients, scope);
         let (mut instead, mut model) = (None, None);
-        // The plain command would recreate containers, or compose cannot tell. Offer the model that
-        // renew last applied if the containers match it, and else `--no-recreate`.
-        if recreates != Some(Vec::new()) {
+        // Offer the model that renew last applied if the containers match it, and else `--no-recreate`.
+        let may_recreate = recreates.as_ref().is_none_or(|containers| !containers.is_empty());
+        if may_recreate {
             let path = state.model(service.name.as_str(), index);
-            (instead, model) = match as_running(compose, scope, &path) {
+            (instead, model) = match scope_of_applied_model(compose, scope, &path) {
                 Some(scope) => (Some(up_command(clients, &scope)), Some(path)),
                 None => (Some(with_env(config, service, &format!("{up} --no-recreate"))), None),
             };
@@ -211,7 +213,7 @@ fn docker(clients: &Clients<'_>) -> String {
 
 /// The options for the model that renew last applied, such as that of a rollback, if the containers
 /// still match it.
-fn as_running(compose: &Compose<'_>, in_tree: &Scope, path: &Path) -> Option<Scope> {
+fn scope_of_applied_model(compose: &Compose<'_>, in_tree: &Scope, path: &Path) -> Option<Scope> {
     let model: Value = serde_json::from_slice(&read_own(path).ok()?).ok()?;
     let scope = Scope {
         project: Some(Model::new(&model).project().to_owned()),
@@ -226,20 +228,24 @@ fn as_running(compose: &Compose<'_>, in_tree: &Scope, path: &Path) -> Option<Sco
 /// The shell command that brings a stack up. It changes directory, since files may use `${PWD}`.
 fn up_command(clients: &Clients<'_>, scope: &Scope) -> String {
     let mut words = vec![format!("cd {} &&", shell_word(&scope.directory))];
-    let exported = Vec::from_iter(exported_variables(scope));
+    let exported = Vec::from_iter(variables_to_unset(scope));
     if !exported.is_empty() {
         words.push(format!("env -u {}", exported.join(" -u ")));
     }
     words.push(format!("{} compose", docker(clients)));
     for arg in scope.args() {
-        words.push(if arg == ENV_VARIABLE { ENV_VARIABLE.to_owned() } else { shell_word(arg) });
+        words.push(if arg == ENV_FILE_PLACEHOLDER {
+            ENV_FILE_PLACEHOLDER.to_owned()
+        } else {
+            shell_word(arg)
+        });
     }
     words.join(" ") + " up -d"
 }
 
 /// The variables of the caller's shell, such as `TZ`, that the stack's files mention. A plain
 /// compose would prefer them to the env files, whereas renew passes on only a few.
-fn exported_variables(scope: &Scope) -> BTreeSet<String> {
+fn variables_to_unset(scope: &Scope) -> BTreeSet<String> {
     let dotenv = scope.directory.join(".env");
     let mut names = BTreeSet::new();
     for file in scope.files.iter().chain(&scope.env_files).chain([&dotenv]) {
@@ -247,7 +253,7 @@ fn exported_variables(scope: &Scope) -> BTreeSet<String> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         names.extend(words.filter(|word| sys::env::var(word).is_some()).map(str::to_owned));
     }
-    names.retain(|name| !KEPT_VARIABLES.contains(&name.as_str()));
+    names.retain(|name| !NEVER_UNSET.contains(&name.as_str()));
     names
 }
 
@@ -257,6 +263,6 @@ fn with_env(config: &Config, service: &Service, command: &str) -> String {
         return command.to_owned();
     }
     let env: Vec<String> = service.env_command.iter().map(shell_word).collect();
-    let (env, dir, f) = (env.join(" "), shell_word(&config.repo.dir), ENV_VARIABLE);
+    let (env, dir, f) = (env.join(" "), shell_word(&config.repo.dir), ENV_FILE_PLACEHOLDER);
     format!("(f=$(mktemp) && trap 'rm {f}' EXIT && cd {dir} && {env} >{f} && {command})")
 }

@@ -71,7 +71,7 @@ fn unnamed(cx: &Context<'_>, newest: &Commit, known: Option<&Head>) -> Vec<Unnam
 fn mode_of(service: &Service) -> ServiceMode {
     if service.is_observed() {
         ServiceMode::Observe
-    } else if service.is_leaving() {
+    } else if service.has_left_git() {
         ServiceMode::TakeDown
     } else {
         ServiceMode::Deploy
@@ -131,7 +131,7 @@ fn config_in_target(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Problem> {
 fn compose_files(cx: &Context<'_>, service: &Service) -> Option<String> {
     // A discovered service has a flaw if its files keep it from being deployed.
     let is_flawed = service.discovered.as_ref().is_some_and(|member| member.flaw.is_some());
-    if is_flawed || service.is_leaving() || !service.env_command.is_empty() {
+    if is_flawed || service.has_left_git() || !service.env_command.is_empty() {
         return None;
     }
     // The files are known already, unless the entry names a folder in which they have to be found.

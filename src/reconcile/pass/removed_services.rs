@@ -71,7 +71,7 @@ pub fn postpone_renames(config: &Config, state: &StateDir) -> BTreeMap<String, P
 /// Keeps the leaving services from running in a pass whose target has other stack folders than its
 /// configuration knows. Their folders may be back in that target.
 pub fn postpone_removals(config: &Config) -> impl Iterator<Item = (String, Problem)> {
-    config.here().filter(|service| service.is_leaving()).map(|service| {
+    config.here().filter(|service| service.has_left_git()).map(|service| {
         let message = "the stack folders have changed again, so nothing is taken down yet";
         let problem = Problem::setup(Cause::NotReached, message, "wait for the next run");
         (service.name.to_string(), problem)
@@ -113,7 +113,7 @@ pub fn clean_up(cx: &Context<'_>, reports: &[ServiceReport]) {
     let is_done =
         |report: &&ServiceReport| matches!(report.result, Some(Outcome::Ok | Outcome::Changed));
     let done = reports.iter().filter(is_done).filter_map(|report| config.service(&report.name));
-    for service in done.filter(|service| service.is_leaving()) {
+    for service in done.filter(|service| service.has_left_git()) {
         match retire(cx, service) {
             Ok(()) => drop(names_to_store.remove(service.name.as_str())),
             Err(problem) => log::debug!("{} is kept for now: {problem}", service.name),

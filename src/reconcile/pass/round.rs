@@ -213,7 +213,7 @@ impl Round {
             [Trigger::Schedule, Trigger::Start].map(Trigger::name).contains(&clients.trigger);
         // Even a pass that does not qualify may take facts that never change from a shared poll.
         clients.round.recall(&self.engine);
-        if service.is_leaving() || state.check().is_err() || !state.has_record(name) {
+        if service.has_left_git() || state.check().is_err() || !state.has_record(name) {
             return None;
         }
         let sharing = &clients.round;

@@ -39,7 +39,7 @@ use crate::config::Config;
 use crate::docker::compose::Compose;
 use crate::git::Git;
 use crate::problem::{Cause, Owner, Problem, Trouble};
-use crate::reconcile::apply::blind;
+use crate::reconcile::apply::without_plan;
 use crate::reconcile::context::{Context, ContextMemory};
 use crate::reconcile::record::publish;
 use crate::reconcile::report::Report;
@@ -175,7 +175,7 @@ impl Pass {
                 // No run can begin without git, but stopped containers can still be started.
                 if problem.cause.owner() == Owner::Repository || problem.cause == Cause::GitMissing
                 {
-                    blind::without_git(
+                    without_plan::start_stopped_without_git(
                         clients,
                         &StateDir::at(&request.config.state_dir),
                         &request.services,

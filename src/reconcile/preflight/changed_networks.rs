@@ -66,7 +66,7 @@ pub fn examine(
         services_to_create
             .retain(|name| desired.services[name].networks.contains(&refusal.topology));
         let returns_to_release =
-            services_to_create.iter().any(|name| stack.recorded.contains(name));
+            services_to_create.iter().any(|name| stack.kept_at_release.contains(name));
         // Nothing has to be removed if the network does not exist. The same holds for a network of
         // another project, if compose is new enough to use such a network as it is.
         let found = preflight.clients.engine()?.network(engine_name)?;
@@ -137,9 +137,8 @@ pub fn leaving_containers<'a>(
     for action in preflight.actions.iter().filter(|action| action.project == desired.project) {
         let key = action.key();
         let is_replaced = action.makes() && desired.service(&key).is_some();
-        // `stack.recorded` names the compose services that keep their deployed definition.
         let is_undone =
-            action.step == Step::Remove && !stack.recorded.is_empty() || action.only_stops();
+            action.step == Step::Remove && !stack.kept_at_release.is_empty() || action.only_stops();
         let own = preflight.observation.containers.iter().filter(|it| it.belongs_to(&key));
         if is_replaced || is_undone {
             let own = own.filter(|it| is_replaced || action.containers.contains(&it.id.0));

@@ -139,9 +139,9 @@ impl OverlapCheck<'_> {
         old: &[&Container],
     ) -> Option<StopsFirst> {
         let past = self.observation.record.service(key)?;
-        // In a rollback, the stack has the deployed definition (`recorded`), and the running
-        // containers are not the ones in the record.
-        let is_unknown = stack.recorded.contains(&key.service)
+        // In a rollback, the stack has the deployed definition, and the running containers are not
+        // the ones in the record.
+        let is_unknown = stack.kept_at_release.contains(&key.service)
             && old.iter().any(|container| !past.containers.contains(&container.id.0));
         let mut files = past.files.iter();
         let (path, _) =
@@ -162,10 +162,9 @@ impl OverlapCheck<'_> {
     /// have kept the old address, and may find the container there again if the failed one stops
     /// first.
     fn follows_silent_url(&self, key: &ServiceKey, stack: &Stack) -> bool {
-        // The quarantine entry says why the last change failed. `recorded` names the compose
-        // services that are on their deployed definition.
+        // The quarantine entry says why the last change failed.
         let failed = self.observation.record.last_quarantine(key);
-        stack.recorded.contains(&key.service)
+        stack.kept_at_release.contains(&key.service)
             && failed.is_some_and(|entry| Cause::from_key(&entry.reason) == Cause::LocalUrl)
     }
 }

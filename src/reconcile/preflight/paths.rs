@@ -67,14 +67,14 @@ fn missing_file(candidate: &Candidate<'_>, worktree_root: &Path) -> Option<Strin
     None
 }
 
-/// Returns true if a path exists or comes with the commit. Files move after the preflight.
+/// Returns true if a path exists or comes with the commit. That is checked out only after the preflight.
 fn will_exist(candidate: &Candidate<'_>, worktree_root: &Path, path: &str) -> bool {
-    let comes = inside(path, worktree_root)
+    let is_in_commit = inside(path, worktree_root)
         .is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
-    // An encrypted file is mounted from its decrypted form (it is "opened"). That counts as
-    // present, because a preview does not store it.
-    let is_opened = candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
-    comes || is_opened || may_exist(Path::new(path))
+    // A preview does not store the plain text of an encrypted file, which counts as present.
+    let is_decrypted_mount =
+        candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
+    is_in_commit || is_decrypted_mount || may_exist(Path::new(path))
 }
 
 /// Returns true if docker creates the missing source of a bind with these options. Compose omits
@@ -88,7 +88,8 @@ fn docker_creates(preflight: &Preflight<'_>, candidate: &Candidate<'_>, options:
         None if options.is_null() => !candidate.stack.compose_is_before((2, 27)),
         None => {
             let compose = preflight.clients.compose();
-            !compose.and_then(|compose| compose.leaves_out_no_host_path()).unwrap_or(false)
+            let omits_false = compose.and_then(|compose| compose.leaves_out_no_host_path());
+            !matches!(omits_false, Ok(true))
         }
     }
 }

@@ -43,7 +43,7 @@ pub fn blocked(
         let release_view = release_view.get_or_insert_with(|| stacks.memory(&observation.record));
         let past = observation.record.service(&key);
         // Either the stack carries the deployed definition, or git has not changed it.
-        let is_as_released = stack.recorded.contains(name)
+        let is_as_released = stack.kept_at_release.contains(name)
             || !is_change(action, desired, release_view)
                 && past.is_some_and(|past| past.image == service.image)
                 && release_view.service(&key).is_some_and(|it| it.definition == service.definition);

@@ -106,9 +106,9 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
         let sources = containers.flat_map(|container| &container.mounts).filter_map(source_of);
         return sources.map(|source| without_links(&source)).collect();
     }
-    // The record also shows a change that is not verified yet (`unproven`) as if it were deployed.
+    // The record also shows a change that is not verified yet as if it were deployed.
     // Its container has never started here, so it has mounted nothing.
-    let is_proven = !preflight.observation.unproven.contains(&candidate.key);
+    let is_proven = !preflight.observation.unverified.contains(&candidate.key);
     let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
     let definition = past.map_or(&Value::Null, |past| &past.definition);
     let mut recorded = Model::new(definition).mounts(&definition["service"]).declared;

@@ -211,7 +211,7 @@ impl Vetoes {
     }
 
     /// The first veto on all stops, with its source. It also forbids the stops for a snapshot.
-    pub fn on_stops(&self) -> Option<(Source, &Problem)> {
+    pub fn veto_on_stops(&self) -> Option<(Source, &Problem)> {
         let ((source, _), problem) = self.0.iter().find(|((_, on), _)| *on == Extent::Stops)?;
         Some((*source, problem.as_ref()?))
     }

@@ -108,7 +108,7 @@ fn serving_without_record<'o>(
     state_before_change: &InitialState,
     key: &ServiceKey,
 ) -> Option<&'o ServiceRecord> {
-    // The observation's record also has entries for the unverified (`unproven`) changes.
-    let is_unrecorded = record.service(key).is_none() && observation.unproven.contains(key);
+    // The observation's record also has entries for the unverified changes.
+    let is_unrecorded = record.service(key).is_none() && observation.unverified.contains(key);
     observation.record.service(key).filter(|_| state_before_change.is_steady(key) && is_unrecorded)
 }

@@ -62,10 +62,10 @@ impl Deployment<'_> {
             {
                 self.commit.clone_into(&mut attempt.goal.commit);
             }
-            // The containers of the change exist (`unproven`). Note their config hashes and image,
+            // The containers of the change exist. Note their config hashes and image,
             // which later tell them from containers that somebody else has made. A "reopened"
             // attempt is only a stand-in that `renew retry` has made, and has no definition.
-            if observation.unproven.contains(key) && !attempt.is_reopened() {
+            if observation.unverified.contains(key) && !attempt.is_reopened() {
                 attempt.goal.labels =
                     observation.containers_of(key).filter_map(|c| c.config_hash.clone()).collect();
                 let made_from = observation.containers_of(key).next().map(|c| c.image_id.0.clone());

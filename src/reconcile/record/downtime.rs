@@ -31,7 +31,7 @@ pub fn before(
         let key = action.key();
         // Measure neither completed one-shots, nor containers of a change that is not verified yet.
         let is_long_running = observation.record.service(&key).is_some_and(|it| !it.completed)
-            && !observation.unproven.contains(&key);
+            && !observation.unverified.contains(&key);
         let Some(old) = only(clients, &observation.containers, &key).filter(|_| is_long_running)
         else {
             continue;

@@ -31,7 +31,7 @@ pub fn note(
     let Some(fact) = present.find(|fact| fact.definition == Definition::Known) else { return };
     // The container of a change that is not verified yet says nothing about the release.
     if record.elsewhere.is_some()
-        && observation.unproven.contains(key)
+        && observation.unverified.contains(key)
         && !record.containers.contains(&fact.id)
     {
         return;

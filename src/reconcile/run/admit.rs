@@ -160,7 +160,7 @@ impl Admission {
 /// Extends a veto on all stops to the new name of each renamed compose service. The container with
 /// the old name keeps running under that veto, so both versions would run otherwise.
 fn veto_new_names(scope: RunScope<'_>, plan: &mut Plan, record: &Record) {
-    let Some((source, problem)) = plan.vetoes.on_stops() else { return };
+    let Some((source, problem)) = plan.vetoes.veto_on_stops() else { return };
     let problem = problem.clone();
     for (old, new) in predecessors::renames(scope, &plan.target.stacks, record) {
         if plan.is_running(&old) {

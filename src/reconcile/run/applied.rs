@@ -54,11 +54,9 @@ pub struct Applied {
     pub blocked: Blocked,
     /// True if `pre_script` ran and did not object. Then `clean_script` runs in any case.
     pub script_agreed: bool,
-    /// These containers are listed in the order in which they were stopped.
-    pub stopped_for_snapshot: Vec<Container>,
-    /// Who uses the data of a snapshot or a restore, and the containers that stopped for it. The
-    /// containers have their old addresses, which are those that the proxies know.
-    pub stopped_for_data: Option<(DataTies, Vec<Container>)>,
+    /// The containers that stopped ahead of the actions, in the order of their stops.
+    pub stopped_early: Vec<Container>,
+    pub stopped_for_data: Option<DataStop>,
     /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,
     /// The files of the working tree that still differ from the commit after this run has updated
@@ -108,6 +106,13 @@ pub struct SiteResult {
     pub hint: Option<String>,
     /// Its logins before the change, and those that the change gives it.
     pub logins: Vec<Login>,
+}
+
+/// The stop for a snapshot or a restore.
+pub struct DataStop {
+    pub ties: DataTies,
+    /// They have their old addresses, which are those that the proxies know.
+    pub containers: Vec<Container>,
 }
 
 impl Applied {

@@ -24,7 +24,7 @@
 //! come up. The next call then skips the preparations and continues the waves.
 //!
 //! An action `makes` if compose creates containers for it, and `starts_again` if it only starts
-//! existing ones. `unproven` lists the compose services whose containers an earlier run has created
+//! existing ones. `unverified` lists the compose services whose containers an earlier run has created
 //! and not verified.
 
 pub mod archive;
@@ -95,7 +95,7 @@ fn before_early_stop(
     record: &mut LockedRecord<'_>,
     applied: &mut Applied,
 ) -> Result<(), Problem> {
-    if applied.stopped_for_snapshot.is_empty() {
+    if applied.stopped_early.is_empty() {
         plan.gate(scope).listen_before()?;
         sites::ask_before(scope, plan, record, &actions)?;
         if !scope.is_rollback() {
@@ -106,7 +106,7 @@ fn before_early_stop(
         snapshot_need::restarts(&mut actions, stopping);
         applied.initial_state = plan.initial_state(scope, record, &actions)?;
     }
-    applied.stopped_for_snapshot.extend_from_slice(stopping);
+    applied.stopped_early.extend_from_slice(stopping);
     Ok(())
 }
 
@@ -126,12 +126,12 @@ pub fn prepare(
     // containers, that step has asked the URL beforehand.
     if has_restored || todo.actions.iter().any(|action| plan.undoes(action)) {
         plan.gate(scope).expect_answer();
-    } else if applied.stopped_for_snapshot.is_empty()
+    } else if applied.stopped_early.is_empty()
         && todo.actions.iter().any(|action| action.step != Step::Start || action.makes())
     {
         plan.gate(scope).listen_before()?;
     }
-    if todo.actions.is_empty() && plan.observation.unproven.is_empty() {
+    if todo.actions.is_empty() && plan.observation.unverified.is_empty() {
         return Ok(None);
     }
     OutageWatch::start(scope.cx.clients).map(Some)
@@ -196,7 +196,7 @@ impl Applying {
             self.run_waves(scope, plan, applied)?
         } else {
             // A restart after a snapshot does not verify the changes of earlier runs.
-            plan.observation.unproven.retain(|_| self.part != Part::Restart);
+            plan.observation.unverified.retain(|_| self.part != Part::Restart);
             // An earlier `start_first` change may have renamed containers and never created their
             // successors.
             restore_names(scope.cx.clients, &plan.observation);
@@ -206,8 +206,8 @@ impl Applying {
             report.notes.extend(old_images::notes(scope, plan, record, actions));
             // Note which containers are healthy, since the change is judged against that. If a
             // snapshot has stopped containers, that step has noted it before the stop.
-            if applied.stopped_for_snapshot.is_empty()
-                && (!actions.is_empty() || !observation.unproven.is_empty())
+            if applied.stopped_early.is_empty()
+                && (!actions.is_empty() || !observation.unverified.is_empty())
             {
                 applied.initial_state = plan.initial_state(scope, record, actions)?;
             }
@@ -222,7 +222,7 @@ impl Applying {
             self.give_up(plan, stored, Action::starts_again);
             let moved = tags::move_for(scope, plan, record, &self.todo.actions);
             self.give_up(plan, moved, Action::starts_again);
-            if self.todo.actions.is_empty() && plan.observation.unproven.is_empty() {
+            if self.todo.actions.is_empty() && plan.observation.unverified.is_empty() {
                 return Ok(());
             }
             // The files that have moved into the working tree may contain new secrets, which must
@@ -233,7 +233,7 @@ impl Applying {
                 return Err(Problem::interrupted().into());
             }
             // Save the logs of failed containers before they go, unless the snapshot step has.
-            if !scope.is_rollback() && applied.stopped_for_snapshot.is_empty() {
+            if !scope.is_rollback() && applied.stopped_early.is_empty() {
                 evidence::collect_from_leaving(scope, plan, &self.todo.actions, applied);
             }
             applied.remember_addresses(&plan.observation, &self.todo.actions);

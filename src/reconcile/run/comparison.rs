@@ -50,8 +50,7 @@ impl<'a> Comparison<'a> {
                 changed.insert(action.key(), action.makes());
             }
         }
-        // `unproven` lists the compose services whose containers are not verified yet.
-        for key in &self.observation.unproven {
+        for key in &self.observation.unverified {
             if self.is_interrupted_change(key) {
                 changed.insert(key.clone(), true);
             }

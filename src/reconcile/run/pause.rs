@@ -57,7 +57,7 @@ fn pause_of(cx: &Context<'_>, service: &Service) -> Result<Option<(String, Pause
     let earlier_folders = service.discovered.iter().flat_map(|stack| &stack.moved);
     let old_names = earlier_folders.map(|from| name_of(&from.folder));
     let old_names =
-        old_names.filter(|name| cx.config.service(name).is_some_and(Service::is_leaving));
+        old_names.filter(|name| cx.config.service(name).is_some_and(Service::has_left_git));
     for name in [service.name.to_string()].into_iter().chain(old_names) {
         if let Some(pause) = pause::active(&cx.state, &name, cx.clients.clock.now())? {
             return Ok(Some((name, pause)));

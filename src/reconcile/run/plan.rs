@@ -124,7 +124,7 @@ impl SnapshotProspect {
         let is_wanted = scope.service.takes_snapshots() && !scope.is_inner() && !is_own;
         // Of the unverified compose services, keep those whose image differs from the release. The
         // observation's copy of the record shows what a killed run has created.
-        let mut begun_image_changes = observation.unproven.clone();
+        let mut begun_image_changes = observation.unverified.clone();
         begun_image_changes.retain(|key| {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
             before.map(|it| &it.image_id) != now.map(|it| &it.image_id)

@@ -38,7 +38,7 @@ pub struct Ports<'a> {
 
 impl Ports<'_> {
     /// Finds the ports on which each compose service has to listen, if `actions` start or recreate
-    /// it, or if an earlier change of it is not verified yet (`unproven`).
+    /// it, or if an earlier change of it is not verified yet (`unverified`).
     pub fn owed(
         &self,
         record: &Record,
@@ -46,7 +46,7 @@ impl Ports<'_> {
     ) -> Result<BTreeMap<ServiceKey, OwedPorts>, Problem> {
         let starts = actions.iter().filter(|it| matches!(it.step, Step::Start | Step::Recreate));
         let mut all = BTreeMap::new();
-        for key in starts.map(Action::key).chain(self.observation.unproven.iter().cloned()) {
+        for key in starts.map(Action::key).chain(self.observation.unverified.iter().cloned()) {
             let Some(routes) = self.routes(&key) else { continue };
             let release = record.service(&key);
             // The ports of the old version. If neither its container nor the release shows them,
@@ -57,7 +57,7 @@ impl Ports<'_> {
             });
             // Only new containers can have another version, and not if they are those of a rollback
             // (`restores`).
-            let is_made = self.observation.unproven.contains(&key)
+            let is_made = self.observation.unverified.contains(&key)
                 || actions.iter().any(|action| action.belongs_to(&key) && action.makes());
             let version = match release.filter(|_| is_made && !self.target.restores(&key)) {
                 Some(release) => self.version(&key, release, before.as_ref())?,
@@ -155,7 +155,7 @@ impl Ports<'_> {
         // rolled back.
         let is_witness = release.is_some_and(|release| self.runs(key, release))
             || recorded.is_none()
-                && !self.observation.unproven.contains(key)
+                && !self.observation.unverified.contains(key)
                 && !self.target.restores(key);
         // If renew runs in a container without the host's PID namespace, it cannot see sockets.
         // Every run would then inspect the container in vain.

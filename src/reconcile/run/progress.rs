@@ -113,7 +113,7 @@ impl Progress {
                 // each compose service that is acted on or unverified, and whose *attempt* (the
                 // note stored before a change) is still open.
                 let busy = actions.iter().filter(|it| it.step != Step::Nothing).map(Action::key);
-                let attended = busy.chain(observation.unproven.iter().cloned());
+                let attended = busy.chain(observation.unverified.iter().cloned());
                 tracker.changing.extend(attended.filter(is_open));
             }
             _ => {}
@@ -123,8 +123,8 @@ impl Progress {
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         // Containers that were stopped for a snapshot or a restore must not stay down.
-        let has_stopped = self.applied.stopped_for_data.is_some()
-            || !self.applied.stopped_for_snapshot.is_empty();
+        let has_stopped =
+            self.applied.stopped_for_data.is_some() || !self.applied.stopped_early.is_empty();
         if has_stopped || !record.data.held.is_empty() {
             restarts::after_error(scope, &self.plan, record);
         }

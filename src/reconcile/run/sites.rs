@@ -203,7 +203,7 @@ pub fn foresee(
     let names: BTreeSet<String> = sites.iter().map(|(_, named)| named.site.to_string()).collect();
     let names = Vec::from_iter(names).join(", ");
     let note = format!("these sites must answer after the change, if they do before it: {names}");
-    Ok((!sites.is_empty() && !scope.service.is_leaving()).then_some(note))
+    Ok((!sites.is_empty() && !scope.service.has_left_git()).then_some(note))
 }
 
 /// Warns of the routers that `actions` bring, and that another stack has too. This needs no setting.
@@ -275,7 +275,7 @@ pub fn of_others(scope: RunScope<'_>) -> Vec<ServiceSite> {
 /// Like [`of_others`], for the services whose record `counts`.
 pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) -> Vec<ServiceSite> {
     let mut sites = Vec::new();
-    for other in others::all(scope).filter(|it| it.contained.is_none() && !it.is_leaving()) {
+    for other in others::all(scope).filter(|it| it.contained.is_none() && !it.has_left_git()) {
         let name = other.name.as_str();
         let Some(record) = scope.cx.state.record(name).ok().filter(&counts) else { continue };
         if other.with_settings(&record.settings.latest).host_settings.verifies_sites() {

@@ -177,8 +177,8 @@ impl Proxies {
     /// could wake one that sleeps. Sablier does that, also for the database behind a running server.
     pub fn is_at_rest(&self, named: &StackSite) -> bool {
         let sleeps =
-            |it: &Container| rests(it) && StopTool::of(&it.labels) == Some(StopTool::Sablier);
-        self.servers_of(named).all(rests)
+            |it: &Container| is_at_rest(it) && StopTool::of(&it.labels) == Some(StopTool::Sablier);
+        self.servers_of(named).all(is_at_rest)
             || self.containers.iter().any(|it| it.project == named.project && sleeps(it))
     }
 
@@ -224,7 +224,7 @@ pub fn ask_by<'a>(
 }
 
 /// Returns true if a container neither runs nor is about to.
-pub fn rests(container: &Container) -> bool {
+pub fn is_at_rest(container: &Container) -> bool {
     !matches!(container.state, State::Running | State::Restarting)
 }
 

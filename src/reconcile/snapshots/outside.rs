@@ -3,7 +3,7 @@
 //!
 //! Suppose that `web` keeps its uploads in a volume and has `DB_HOST=shared`. Restoring only the
 //! uploads would put them out of step with that database. With such a *tie*, a snapshot that
-//! `snapshot: true` has taken is not restored automatically. The search covers one *circle*: the
+//! `snapshot: true` has taken is not restored automatically. The search covers one *group*: the
 //! data that is copied at one moment, with the compose services that use it, its *members*.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::decide::snapshots::databases::{Host, is_database, is_server};
 use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{Circle, DataTies, databases};
+use crate::decide::snapshots::{DataGroup, DataTies, databases};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::without_var;
@@ -25,17 +25,17 @@ use crate::stacks::model::storage::data::written_by;
 use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 
-/// The surroundings of one circle.
+/// The surroundings of one group.
 pub struct Outside<'a> {
     pub state: &'a StateDir,
     pub all_members: &'a Members<'a>,
     pub listed: &'a Listed,
     pub ties: &'a DataTies,
-    pub circle: &'a Circle,
+    pub group: &'a DataGroup,
 }
 
 impl Outside<'_> {
-    /// Finds the first tie of the circle to something outside it.
+    /// Finds the first tie of the group to something outside it.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
@@ -51,8 +51,8 @@ impl Outside<'_> {
         others.retain(|it| {
             it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
         });
-        // The first kind of tie: one of them mounts data of the circle.
-        for (place, wanted) in self.listed.iter().filter(|(it, _)| self.circle.places.contains(*it))
+        // The first kind of tie: one of them mounts data of the group.
+        for (place, wanted) in self.listed.iter().filter(|(it, _)| self.group.places.contains(*it))
         {
             if let Some(other) = Users::mounting(engine, others.clone(), &[place])?.pop() {
                 return Ok(Some(OutsideTie::Mount {
@@ -65,7 +65,7 @@ impl Outside<'_> {
         // its database through a pool or a back end without data, so everything that it calls
         // (`needs`) is searched too.
         let callers: Keys =
-            self.circle.members.iter().flat_map(|key| self.ties.needs(key)).collect();
+            self.group.members.iter().flat_map(|key| self.ties.needs(key)).collect();
         for key in callers {
             let database_names = self.databases_beside(&key, &others)?;
             for (variable, value) in self.variables(&key)? {
@@ -116,7 +116,7 @@ impl Outside<'_> {
         Ok(names.iter().map(|it| it.to_lowercase()).collect())
     }
 
-    /// Returns true if a database that a compose service names does not go back with the circle.
+    /// Returns true if a database that a compose service names does not go back with the group.
     fn is_outside(&self, key: &ServiceKey, host: &Host) -> bool {
         let mut own = self.all_members.keys.iter();
         match host {
@@ -136,10 +136,10 @@ impl Outside<'_> {
     }
 
     /// Returns true if a restore cannot put a compose service out of step: it is a member of the
-    /// circle, or has no data.
+    /// group, or has no data.
     fn keeps_in_step(&self, key: &ServiceKey) -> bool {
         let mut containers = self.all_members.observation.containers_of(key);
-        self.circle.members.contains(key) || containers.all(|it| written_by(it).is_empty())
+        self.group.members.contains(key) || containers.all(|it| written_by(it).is_empty())
     }
 
     /// Returns true if `host` is a name, an alias or an address of the compose service `key`.
@@ -165,7 +165,7 @@ impl Outside<'_> {
     }
 
     /// Returns true if the socket at `path` lies in a mount that is not part of the snapshot, and
-    /// that no database of the circle shares.
+    /// that no database of the group shares.
     fn is_foreign_socket(&self, key: &ServiceKey, path: &Path) -> bool {
         let mounts_of =
             |key| self.all_members.observation.containers_of(key).flat_map(|it| &it.mounts);
@@ -177,9 +177,9 @@ impl Outside<'_> {
         mounts.any(|mount| {
             let source = real(Path::new(&mount.source));
             // An owner is a compose service that mounts the data writable.
-            let owners = self.circle.members.iter().filter(|it| self.ties.is_owner(it));
+            let owners = self.group.members.iter().filter(|it| self.ties.is_owner(it));
             let servers = owners.filter(|it| is_database(&it.service));
-            self.circle.places.iter().all(|place| !source.starts_with(place))
+            self.group.places.iter().all(|place| !source.starts_with(place))
                 && servers.flat_map(mounts_of).all(|it| it.source != mount.source)
         })
     }

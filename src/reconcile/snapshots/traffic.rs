@@ -74,7 +74,7 @@ impl Traffic {
     }
 
     /// Polls if the interval has passed. A poll that fails leaves a gap.
-    pub fn keep_up(&mut self, clients: &Clients<'_>) {
+    pub fn poll_if_due(&mut self, clients: &Clients<'_>) {
         let is_due = self.polled_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
         if is_due
             && !self.watched.is_empty()

@@ -98,7 +98,7 @@ pub fn resolve_at(
     let resolver = cx.resolver.of_commit(commit);
     resolver.begin_stack(&stack.spec)?;
     resolver.reuse_version(&stack.resolved);
-    let plain = PlainFiles::lay_out(service, &stack.spec, env, &resolver, cx.clients)?;
+    let plain = PlainFiles::decrypt_into_export(service, &stack.spec, env, &resolver, cx.clients)?;
     plain.conclude(resolver.resolve(&stack.spec, env, cx.clients.clock.now()))
 }
 

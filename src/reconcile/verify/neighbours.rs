@@ -45,7 +45,7 @@ use crate::docker::engine::{Container, Inspected, RestartPolicy, State, signal_t
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, least_uptime};
-use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::condition::was_stopped_on_purpose;
 use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
@@ -66,7 +66,7 @@ pub struct Setting {
     /// The neighbours that may still be starting, even if a version of this compose service has
     /// come up beside them. Probation lists here what the compose service needs and what was
     /// changed with it: `web` may exit late because its new `db` was slow.
-    pub unproven: BTreeSet<ServiceKey>,
+    pub unverified: BTreeSet<ServiceKey>,
     /// The times of its change.
     pub times: ChangeTimes,
     /// What renew knows of the health checks of the service, including those that it ignores.
@@ -95,7 +95,7 @@ impl Setting {
             relations.extend(others.into_iter().map(|other| (other, relation)));
         }
         let state = state.clone();
-        Setting { key: key.clone(), relations, unproven: BTreeSet::new(), times, checks, state }
+        Setting { key: key.clone(), relations, unverified: BTreeSet::new(), times, checks, state }
     }
 
     /// The relation to another compose service.
@@ -239,7 +239,7 @@ impl Poll<'_> {
             NeighbourState::Running { since, begun, sick_since } => {
                 // `proves` below takes a neighbour as ready if it had `begun` before the old
                 // version came up. Treating it as just started prevents that.
-                if setting.unproven.contains(&container.key()) {
+                if setting.unverified.contains(&container.key()) {
                     *begun = self.now;
                 }
                 // A stranger from another stack is a mere bystander, unless its health check fails.
@@ -336,7 +336,7 @@ fn is_long_up(neighbour: &Container, listed_at: DateTime<Utc>, setting: &Setting
     // the timeout when the change began.
     let started_by = listed_at - least_uptime(&neighbour.status);
     let is_proven =
-        setting.times.proves(started_by) && !setting.unproven.contains(&neighbour.key());
+        setting.times.proves(started_by) && !setting.unverified.contains(&neighbour.key());
     neighbour.state == State::Running
         && !StatusText::Unhealthy.is_in(&neighbour.status)
         && (is_proven || changed - started_by > timeout)
@@ -367,7 +367,9 @@ fn state_of(
     let ended = finished_at.unwrap_or(started);
     Ok(Some(match inspected.state {
         State::Paused => NeighbourState::Stopped(last_signal_at.unwrap_or(started)),
-        State::Exited | State::Dead if was_stopped(clients, inspected, &BTreeMap::new())? => {
+        State::Exited | State::Dead
+            if was_stopped_on_purpose(clients, inspected, &BTreeMap::new())? =>
+        {
             NeighbourState::Stopped(ended)
         }
         State::Exited if inspected.exit_code == 0 => NeighbourState::Completed,

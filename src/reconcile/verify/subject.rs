@@ -125,9 +125,9 @@ impl InitialState {
                 habits.extend(habit.map(|habit| (key.clone(), habit)));
             }
             // It is steady if it has never restarted, has been up for a while since, or if its last
-            // exit was planned (`rests`).
+            // exit was planned.
             let has_settled = seen.restart_count == 0 || at - started > DELAY_RESET;
-            if seen.state == State::Running && has_settled || log.rests(soak) {
+            if seen.state == State::Running && has_settled || log.has_planned_exit(soak) {
                 steady.insert(key.clone());
                 endpoints.extend(listeners::endpoints(&seen).map(|it| (key.clone(), it)));
                 if seen.health.is_none_or(|health| health == HealthStatus::Healthy) {
@@ -138,7 +138,7 @@ impl InitialState {
         // An earlier run has changed these and not verified them. Their old containers are gone, so
         // the times come from that run's note in the record.
         let mut unverified_since = BTreeMap::new();
-        for key in observation.unproven.difference(&changing) {
+        for key in observation.unverified.difference(&changing) {
             let Some(attempt) = observation.record.attempt(key) else { continue };
             unverified_since.extend(attempt.began.map(|began| (key.clone(), began)));
             well_since.extend(attempt.well_since.map(|since| (key.clone(), since)));

@@ -36,7 +36,7 @@ use crate::decide::verdict::exits::{DELAY_RESET, ExitLog, recovery};
 use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::condition::was_stopped_on_purpose;
 use crate::reconcile::observe::health::crash_loop::exits;
 use crate::sys::process::processes;
 
@@ -302,7 +302,7 @@ impl Track {
             return Ok(());
         }
         let known = ExitLog::since(self.start_of_judged_run(seen), self.restarts);
-        let is_planned = exits(clients, seen, Some(known))?.rests(subject.soak);
+        let is_planned = exits(clients, seen, Some(known))?.has_planned_exit(subject.soak);
         let was_good = self.was_well || self.planned_exit == Some(PlannedExit::AfterGoodRun);
         let exit = if was_good { PlannedExit::AfterGoodRun } else { PlannedExit::BeforeAnyGood };
         self.planned_exit = is_planned.then_some(exit);
@@ -365,7 +365,9 @@ impl Track {
             // stop on purpose from a crash.
             _ if has_ended && !had_ended => Sign::Unsettled,
             _ if has_ended && subject.origin == Watched::Signal => Sign::Exited,
-            _ if has_ended && was_stopped(clients, seen, &BTreeMap::new())? => Sign::Stopped,
+            _ if has_ended && was_stopped_on_purpose(clients, seen, &BTreeMap::new())? => {
+                Sign::Stopped
+            }
             _ if has_ended => Sign::Exited,
             (State::Paused, _) => Sign::Stopped,
             _ if has_restarted => Sign::Restarted {

@@ -17,7 +17,7 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, Inspected, State, thaw_times};
 use crate::events::{Concern, EventName, OpenProblem};
 use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::condition::was_stopped;
+use crate::reconcile::observe::condition::was_stopped_on_purpose;
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::network::hosts::HostNames;
@@ -112,7 +112,8 @@ impl<'a> Surroundings<'a> {
                 continue;
             }
             if seen.state == State::Paused
-                || seen.state == State::Exited && was_stopped(self.clients, seen, &self.stops)?
+                || seen.state == State::Exited
+                    && was_stopped_on_purpose(self.clients, seen, &self.stops)?
             {
                 return Ok(None);
             }

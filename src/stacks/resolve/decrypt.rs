@@ -7,14 +7,14 @@
 use std::path::Path;
 
 use super::Resolver;
-use super::env_command::EnvPrinter;
+use super::env_command::SecretCommand;
 use super::env_file::BYTES_MAX;
 use super::secrets::of_env_file;
 use crate::clients::Clients;
 use crate::config::Service;
 use crate::docker::compose::TempFile;
 use crate::key_text::KeyText;
-use crate::problem::foreign::decrypt::{expects_other_format, sops_ending};
+use crate::problem::foreign::decrypt::{expects_other_format, extension_if_sops};
 use crate::problem::{Cause, Problem};
 use crate::secrets;
 use crate::sys::disk::fs::text_or_empty;
@@ -32,13 +32,10 @@ pub fn settings_hash(service: &Service) -> String {
     sha256(&format!("{command} {name} {allowed}{files}"))
 }
 
-/// The reader of a decrypted file.
 #[derive(Clone, Copy)]
-pub enum Use {
-    /// Compose takes variables from it.
-    Variables,
-    /// A container mounts it.
-    Mount,
+pub enum ReadBy {
+    Compose,
+    Container,
 }
 
 /// Returns the plain text of a `file` of the commit, and registers its secrets. The command runs
@@ -49,22 +46,22 @@ pub enum Use {
 pub fn decrypt(
     service: &Service,
     file: &str,
-    usage: Use,
+    read_by: ReadBy,
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Vec<u8>, Problem> {
-    let mut outputs = resolver.memory.env_outputs.borrow_mut();
+    let mut outputs = resolver.memory.command_outputs.borrow_mut();
     let output = outputs
         .entry(format!("{} {file}", service.name))
         .or_insert_with(|| run(service, file, resolver, clients));
-    let printer =
-        EnvPrinter { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
-    let plain = output.clone().and_then(|plain| match usage {
-        Use::Variables => printer.variables(plain),
-        Use::Mount if sops_ending(&String::from_utf8_lossy(&plain)).is_some() => {
-            Err(printer.still_encrypted())
+    let command =
+        SecretCommand { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
+    let plain = output.clone().and_then(|plain| match read_by {
+        ReadBy::Compose => command.variables(plain),
+        ReadBy::Container if extension_if_sops(&String::from_utf8_lossy(&plain)).is_some() => {
+            Err(command.still_encrypted())
         }
-        Use::Mount => Ok(plain),
+        ReadBy::Container => Ok(plain),
     });
     let plain = plain.map_err(|problem| {
         let message = format!("cannot decrypt {file}: {}", problem.message);
@@ -81,17 +78,15 @@ fn run(
     resolver: &Resolver<'_>,
     clients: &Clients<'_>,
 ) -> Result<Vec<u8>, Problem> {
-    let printer =
-        EnvPrinter { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
-    let job = printer.job(service, resolver)?;
+    let command =
+        SecretCommand { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
+    let job = command.job(service, resolver)?;
     let run_on = |path: &Path| clients.exec.run(&job.clone().args([path]));
     let place = resolver.export()?.root().join(file);
     let mut result = run_on(&place);
-    // sops has failed on the format of the file. `sops_ending` tells the real format from the
-    // content, and is `None` for a file that sops has not encrypted.
     if result.as_ref().is_ok_and(|done| !done.ok() && expects_other_format(&done.complaint())) {
         let text = text_or_empty(&place, BYTES_MAX);
-        match sops_ending(&text) {
+        match extension_if_sops(&text) {
             // sops takes the format from the ending of the name, and so misreads an `.env.sops`.
             Some(ending) if !file.ends_with(&format!(".{ending}")) => {
                 let copy =
@@ -100,12 +95,12 @@ fn run(
             }
             Some(_) => {}
             None => {
-                return Err(printer.failure(
+                return Err(command.failure(
                     "finds that the file is not encrypted with sops",
                     "encrypt it, and replace the secrets that git has in plain text",
                 ));
             }
         }
     }
-    printer.output(result)
+    command.output(result)
 }

@@ -10,14 +10,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::Resolver;
-use super::decrypt::{Use, decrypt};
+use super::decrypt::{ReadBy, decrypt};
 use super::env_file::BYTES_MAX;
 use super::recipe::in_commit;
 use crate::clients::Clients;
 use crate::config::Service;
 use crate::git::EntryKind;
 use crate::git::objects::ending;
-use crate::problem::foreign::decrypt::{has_mac, sops_ending};
+use crate::problem::foreign::decrypt::{extension_if_sops, has_mac};
 use crate::problem::{Cause, Problem};
 use crate::stacks::model::Model;
 use crate::stacks::model::storage::opened;
@@ -113,7 +113,9 @@ impl EncryptedMounts<'_> {
     fn is_encrypted(&self, file: &str) -> Result<bool, Problem> {
         let export = self.resolver.export()?;
         let Some(large) = export.entry(file).filter(|entry| entry.size > BYTES_MAX) else {
-            return Ok(sops_ending(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some());
+            return Ok(
+                extension_if_sops(&text_or_empty(&export.root().join(file), BYTES_MAX)).is_some()
+            );
         };
         // The export lacks so large a file, so its end is read from git. sops puts its checksum,
         // the MAC, there.
@@ -131,7 +133,7 @@ impl EncryptedMounts<'_> {
     }
 
     fn plain(&self, file: &str) -> Result<Vec<u8>, Problem> {
-        decrypt(self.service, file, Use::Mount, self.resolver, self.clients)
+        decrypt(self.service, file, ReadBy::Container, self.resolver, self.clients)
     }
 
     /// The path for the plain text of a `file` in the state directory. Its name is a hash, which

@@ -43,8 +43,8 @@ pub fn env_of(
     if service.env_command.is_empty() {
         return Env::read(service.env_file.as_deref(), clients);
     }
-    let printer = EnvPrinter { failure_cause: Cause::EnvCommand, argv: &service.env_command };
-    let mut outputs = resolver.memory.env_outputs.borrow_mut();
+    let printer = SecretCommand { failure_cause: Cause::EnvCommand, argv: &service.env_command };
+    let mut outputs = resolver.memory.command_outputs.borrow_mut();
     let output = outputs.entry(service.name.to_string()).or_insert_with(|| {
         kept_output::cached_or_run(service, resolver, clients, || {
             printer.variables(printer.output(clients.exec.run(&printer.job(service, resolver)?))?)
@@ -54,13 +54,13 @@ pub fn env_of(
 }
 
 /// A command of the configuration that prints an env file.
-pub(super) struct EnvPrinter<'s> {
+pub(super) struct SecretCommand<'s> {
     /// The key of this cause is the name of the field in renew.json.
     pub failure_cause: Cause,
     pub argv: &'s [String],
 }
 
-impl EnvPrinter<'_> {
+impl SecretCommand<'_> {
     /// Prepares the command and the export in which it runs.
     pub fn job(&self, service: &Service, resolver: &Resolver<'_>) -> Result<Job, Problem> {
         if !service.runs_on(&[sys::env::hostname()]) {

@@ -38,7 +38,7 @@ pub(super) fn cached_or_run(
     let oldest_valid = now
         .saturating_sub(service.env_check_every)
         .max(clients.round.requested_at().unwrap_or_default());
-    let kept = locked(&cache.env_outputs).get(&name).cloned();
+    let kept = locked(&cache.command_outputs).get(&name).cloned();
     // A sync in another process cannot update this memory. It leaves the hash of its output with
     // the cached model, or its failure in the history, so both are checked.
     let state = StateDir::at(&resolver.state_dir);
@@ -63,7 +63,7 @@ pub(super) fn cached_or_run(
         }
     };
     // Outputs of services that have left the configuration are dropped.
-    let mut all = locked(&cache.env_outputs);
+    let mut all = locked(&cache.command_outputs);
     all.retain(|name, _| resolver.all_services().iter().any(|it| it.name.as_str() == name));
     all.insert(name, output.clone());
     Ok(output.text)
@@ -74,9 +74,10 @@ pub(super) fn cached_or_run(
 pub fn discard(service: &str, resolver: &Resolver<'_>, clients: &Clients<'_>) -> bool {
     let is_fresh = clients.round.asked_for_secrets.borrow().contains(service);
     let cache = clients.process_cache().filter(|_| !is_fresh);
-    let was_kept = cache.is_some_and(|cache| locked(&cache.env_outputs).remove(service).is_some());
+    let was_kept =
+        cache.is_some_and(|cache| locked(&cache.command_outputs).remove(service).is_some());
     if was_kept {
-        resolver.memory.env_outputs.borrow_mut().remove(service);
+        resolver.memory.command_outputs.borrow_mut().remove(service);
     }
     was_kept
 }

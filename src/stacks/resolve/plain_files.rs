@@ -11,7 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Resolver;
-use super::decrypt::{Use, decrypt, settings_hash};
+use super::decrypt::{ReadBy, decrypt, settings_hash};
 use super::encrypted_mounts::EncryptedMounts;
 use super::env_file::{BYTES_MAX, Env};
 use super::export::{Export, needed};
@@ -32,8 +32,8 @@ pub struct PlainFiles<'a> {
     service: &'a Service,
     resolver: &'a Resolver<'a>,
     clients: &'a Clients<'a>,
-    /// The encrypted files that compose may read, each with the problem that kept it encrypted.
-    encrypted: BTreeMap<String, Option<Problem>>,
+    /// The result for each encrypted file that compose may read.
+    decryptions: BTreeMap<String, Result<(), Problem>>,
     /// The encrypted files that stand in for an `.env`, by the path of that `.env`.
     stand_ins: BTreeMap<PathBuf, String>,
     /// The files of the commit that the command names, such as a script.
@@ -49,34 +49,36 @@ impl<'a> PlainFiles<'a> {
     /// # Errors
     /// The export cannot be written, an `encrypted_env` is no file of the commit, or renew is asked
     /// to stop.
-    pub fn lay_out(
+    pub fn decrypt_into_export(
         service: &'a Service,
         spec: &StackSpec,
         env: &Env,
         resolver: &'a Resolver<'a>,
         clients: &'a Clients<'a>,
     ) -> Result<PlainFiles<'a>, Problem> {
-        let (encrypted, stand_ins, scripts, swaps) = Default::default();
+        let (decryptions, stand_ins, scripts, swaps) = Default::default();
         let mut plain =
-            PlainFiles { service, resolver, clients, encrypted, stand_ins, scripts, swaps };
+            PlainFiles { service, resolver, clients, decryptions, stand_ins, scripts, swaps };
         if service.decrypt_command.is_empty() {
             return Ok(plain);
         }
         let export = resolver.export()?;
         // The variables of `.env` may name the other files, and so may those of an included
         // project.
-        plain.open(export, &spec.folder().join(".env"))?;
-        spec.variable_files.iter().try_for_each(|file| plain.open(export, &file.path))?;
+        plain.ensure_decrypted(export, &spec.folder().join(".env"))?;
+        spec.variable_files
+            .iter()
+            .try_for_each(|file| plain.ensure_decrypted(export, &file.path))?;
         // Decrypt the files that the stack names. A decrypted value may be the path of another
         // file, so repeat while something was decrypted and the stack names further YAML files.
         loop {
-            let named = match plain.named_by(export, spec, env) {
+            let named = match plain.referenced_paths(export, spec, env) {
                 Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
                 // Any other problem is ignored here, since resolving the stack meets it again.
                 named => named.unwrap_or_default(),
             };
             let n_swaps = plain.swaps.len();
-            named.iter().try_for_each(|path| plain.open(export, path))?;
+            named.iter().try_for_each(|path| plain.ensure_decrypted(export, path))?;
             let may_include = named.iter().any(is_yaml);
             if plain.swaps.len() == n_swaps || !may_include {
                 break;
@@ -92,12 +94,12 @@ impl<'a> PlainFiles<'a> {
 
     /// Returns true if nothing can be decrypted for the stack.
     pub fn is_empty(&self) -> bool {
-        self.encrypted.is_empty() && !self.service.decrypt_files
+        self.decryptions.is_empty() && !self.service.decrypt_files
     }
 
     /// Returns true if the stack names an encrypted env file.
     pub fn has_env_files(&self) -> bool {
-        !self.encrypted.is_empty()
+        !self.decryptions.is_empty()
     }
 
     /// The encrypted files that containers mount.
@@ -110,21 +112,26 @@ impl<'a> PlainFiles<'a> {
     /// # Errors
     /// Compose needed a file that could not be decrypted, or `result` is an error.
     pub fn conclude(&self, result: Result<Resolved, Problem>) -> Result<Resolved, Problem> {
-        let result = result.map_err(|problem| self.with_real_names(problem));
+        let result = result.map_err(|problem| self.name_stand_ins_in(problem));
         // A file that stayed encrypted matters if compose has read it, or if compose has failed.
-        let mut failures = self.encrypted.iter().filter_map(|(file, failure)| match &result {
-            Ok(resolved) => failure.as_ref().filter(|_| resolved.tracked.contains_key(file)),
-            Err(problem) => failure.as_ref().filter(|_| problem.trouble != Trouble::Interrupted),
+        let mut failures = self.decryptions.iter().filter_map(|(file, decryption)| match &result {
+            Ok(resolved) => {
+                decryption.as_ref().err().filter(|_| resolved.tracked.contains_key(file))
+            }
+            Err(problem) => {
+                decryption.as_ref().err().filter(|_| problem.trouble != Trouble::Interrupted)
+            }
         });
         if let Some(first) = failures.next() {
             // If compose has failed, any of the files may be the cause, or none.
-            let other = result.as_ref().err().filter(|it| it.cause != Cause::EncryptedValue);
-            let all = [first].into_iter().chain(failures).chain(other);
+            let compose_error =
+                result.as_ref().err().filter(|it| it.cause != Cause::EncryptedValue);
+            let all = [first].into_iter().chain(failures).chain(compose_error);
             let messages: Vec<&str> = all.map(|problem| problem.message.as_str()).collect();
             return Err(first.clone().with_message(messages.join("; ")));
         }
         let mut resolved = Resolved { decryption: settings_hash(self.service), ..result? };
-        let decrypted = self.encrypted.iter().filter(|(_, failure)| failure.is_none());
+        let decrypted = self.decryptions.iter().filter(|(_, decryption)| decryption.is_ok());
         resolved.decrypted = decrypted.map(|(file, _)| file.clone()).collect();
         self.mounts().enter(&mut resolved)?;
         // Only a resolver that may change the repository, as that of a sync, stores plain texts.
@@ -140,7 +147,7 @@ impl<'a> PlainFiles<'a> {
     }
 
     /// Where compose finds fault with an `.env`, names the file that stands for it.
-    fn with_real_names(&self, mut problem: Problem) -> Problem {
+    fn name_stand_ins_in(&self, mut problem: Problem) -> Problem {
         let named = |path: &Path| format!("{}:", self.resolver.git.top().join(path).display());
         for (dotenv, file) in &self.stand_ins {
             problem.message = problem.message.replace(&named(dotenv), &named(Path::new(file)));
@@ -149,7 +156,7 @@ impl<'a> PlainFiles<'a> {
     }
 
     /// The paths in the repository that the compose files name, existing or not.
-    fn named_by(
+    fn referenced_paths(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -165,7 +172,7 @@ impl<'a> PlainFiles<'a> {
 
     /// Makes `path` lead to plain text, if it leads to an encrypted file or to an `.env` for which
     /// one stands.
-    fn open(&mut self, export: &Export, path: &Path) -> Result<(), Problem> {
+    fn ensure_decrypted(&mut self, export: &Export, path: &Path) -> Result<(), Problem> {
         // The `.env` may be `path` itself, or the file at which `path` ends after links.
         let folder = path.parent().and_then(|folder| export.links().inside(folder).ok());
         let start = folder.zip(path.file_name()).map(|(folder, name)| folder.join(name));
@@ -180,7 +187,9 @@ impl<'a> PlainFiles<'a> {
             }
         }
         match file_at(export, path) {
-            Some(file) if has_marks(&export.root().join(&file)) => self.decrypt(export, &file),
+            Some(file) if is_sops_encrypted(&export.root().join(&file)) => {
+                self.decrypt(export, &file)
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -205,26 +214,27 @@ impl<'a> PlainFiles<'a> {
 
     /// Swaps a `file` for its plain text, once. A failure of the command is kept for `conclude`.
     fn decrypt(&mut self, export: &Export, file: &str) -> Result<(), Problem> {
-        if self.encrypted.contains_key(file) {
+        if self.decryptions.contains_key(file) {
             return Ok(());
         }
-        let failure = match decrypt(self.service, file, Use::Variables, self.resolver, self.clients)
-        {
-            Ok(plain) => {
-                self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
-                None
-            }
-            Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            Err(problem) => Some(problem),
-        };
-        self.encrypted.insert(file.to_owned(), failure);
+        let decryption =
+            match decrypt(self.service, file, ReadBy::Compose, self.resolver, self.clients) {
+                Ok(plain) => {
+                    self.swap(export, Path::new(file), &|place| replace(place, &plain))?;
+                    Ok(())
+                }
+                Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
+                Err(problem) => Err(problem),
+            };
+        self.decryptions.insert(file.to_owned(), decryption);
         Ok(())
     }
 
     /// Lets `write` replace the entry at `path`, unless that entry has been swapped already, or its
     /// decryption has been tried.
     fn swap(&mut self, export: &Export, path: &Path, write: &Writer<'_>) -> Result<(), Problem> {
-        if self.swaps.contains_key(path) || self.encrypted.contains_key(&*path.to_string_lossy()) {
+        if self.swaps.contains_key(path) || self.decryptions.contains_key(&*path.to_string_lossy())
+        {
             return Ok(());
         }
         let swap = Swap::make(export, path, write).map_err(|cause| {
@@ -244,8 +254,7 @@ fn file_at(export: &Export, path: &Path) -> Option<String> {
     matches!(entry.kind, EntryKind::File | EntryKind::Program).then(|| entry.path.to_owned())
 }
 
-/// Returns true if a file has the ciphertext and the metadata of sops.
-fn has_marks(file: &Path) -> bool {
+fn is_sops_encrypted(file: &Path) -> bool {
     sops_format(&text_or_empty(file, BYTES_MAX)).is_some()
 }
 
@@ -256,18 +265,17 @@ type Writer<'w> = dyn Fn(&Path) -> io::Result<()> + 'w;
 struct Swap {
     place: PathBuf,
     original: PathBuf,
-    /// The temporary folder in which the original waits.
-    _shelf: TempDir,
+    _backup_dir: TempDir,
 }
 
 impl Swap {
     fn make(export: &Export, path: &Path, write: &Writer<'_>) -> io::Result<Swap> {
-        let shelf = TempDir::create_in(&export.surroundings().place(Path::new("/")))?;
-        let (place, original) = (export.root().join(path), shelf.path().join("original"));
+        let backup_dir = TempDir::create_in(&export.surroundings().place(Path::new("/")))?;
+        let (place, original) = (export.root().join(path), backup_dir.path().join("original"));
         if place.symlink_metadata().is_ok() {
             Files::OWN.rename(&place, &original)?;
         }
-        let swap = Swap { place, original, _shelf: shelf };
+        let swap = Swap { place, original, _backup_dir: backup_dir };
         write(&swap.place)?;
         Ok(swap)
     }

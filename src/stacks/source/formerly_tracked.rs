@@ -105,7 +105,7 @@ impl FormerlyTracked {
     /// Adjusts a list of `differences` from a commit. Drops the files that are `leaving`, so that
     /// no checkout touches them. Marks the formerly tracked files that the commit tracks again, so
     /// that the host's content is not replaced by other content.
-    pub fn adjust(&self, git: &Git<'_>, mut differences: Vec<Move>) -> Vec<Move> {
+    pub fn protect(&self, git: &Git<'_>, mut differences: Vec<Move>) -> Vec<Move> {
         differences.retain(|change| !self.leaving.contains(&change.path));
         for change in differences.iter_mut().filter(|change| self.paths.contains(&change.path)) {
             untracking::mark(git, change);

@@ -280,7 +280,7 @@ pub fn choose_commit(
             Err(problem) if problem.cause == Cause::TempDir => return refuse(problem),
             found => Arc::new(found?),
         };
-    let differences = formerly_tracked.adjust(git, differences);
+    let differences = formerly_tracked.protect(git, differences);
     let moving: Vec<&Move> = differences.iter().collect();
     if let Err(problem) = git::worktree::in_the_way::check(git, &moving, &wanted) {
         return refuse(problem);

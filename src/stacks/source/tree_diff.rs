@@ -32,21 +32,20 @@ pub struct TreeDiff<'a> {
 /// The cached comparison of a pass.
 #[derive(Default)]
 pub(super) struct DiffMemory {
-    known: Known,
+    known: CacheState,
     written: WrittenMemory,
 }
 
 /// How far the comparison with the target has got.
 #[derive(Default)]
-enum Known {
+enum CacheState {
     #[default]
     Nothing,
     /// Git has failed to list the paths.
     Failed,
     /// The paths as git has listed them, with the written files still among them.
     Listed(Arc<Vec<Move>>),
-    /// The paths, with the written files set apart.
-    Sorted(Differences),
+    WrittenApart(Differences),
 }
 
 /// The paths in which the working tree differs from a commit.
@@ -62,9 +61,9 @@ impl DiffMemory {
     /// Starts the cache with the differences that were listed when the target was chosen, if any.
     pub fn of(choice: &TargetChoice) -> DiffMemory {
         let known = match (choice.differences.clone(), choice.kept.clone()) {
-            (Some(moves), Some(kept)) => Known::Sorted(Differences { moves, kept }),
-            (Some(listed), None) => Known::Listed(listed),
-            (None, _) => Known::Nothing,
+            (Some(moves), Some(kept)) => CacheState::WrittenApart(Differences { moves, kept }),
+            (Some(listed), None) => CacheState::Listed(listed),
+            (None, _) => CacheState::Nothing,
         };
         DiffMemory { known, ..DiffMemory::default() }
     }
@@ -82,24 +81,25 @@ impl TreeDiff<'_> {
     pub(super) fn get(&self) -> Result<Differences, Problem> {
         let target = &self.choice.target;
         // Put `Failed` into the cache first, so that it remains there if a `?` below returns.
-        let found = match self.replace(Known::Failed) {
-            Known::Sorted(known) => known,
-            Known::Listed(listed) => self.sort(target, listed)?,
-            Known::Nothing | Known::Failed => {
-                // Ask git. `adjust` protects the files that were taken out of git and stay on the
-                // host, and `sort` sets the written files apart.
+        let found = match self.replace(CacheState::Failed) {
+            CacheState::WrittenApart(known) => known,
+            CacheState::Listed(listed) => self.set_written_apart(target, listed)?,
+            CacheState::Nothing | CacheState::Failed => {
                 let listed = git::worktree::differences::list(self.git, target)?;
-                self.sort(target, Arc::new(self.choice.formerly_tracked.adjust(self.git, listed)))?
+                self.set_written_apart(
+                    target,
+                    Arc::new(self.choice.formerly_tracked.protect(self.git, listed)),
+                )?
             }
         };
-        self.replace(Known::Sorted(found.clone()));
+        self.replace(CacheState::WrittenApart(found.clone()));
         Ok(found)
     }
 
     /// Like `get`, but returns no paths after an error, and does not try a failing git again. It is
     /// for callers that change nothing. The error is reported when files are to be checked out.
-    pub(super) fn get_or_none(&self) -> Differences {
-        if matches!(self.memory.borrow().known, Known::Failed) {
+    pub(super) fn get_or_empty(&self) -> Differences {
+        if matches!(self.memory.borrow().known, CacheState::Failed) {
             return Differences::default();
         }
         self.get().unwrap_or_default()
@@ -107,12 +107,12 @@ impl TreeDiff<'_> {
 
     /// Drops the cached list, because files may have changed.
     pub(super) fn forget(&self) {
-        self.replace(Known::Nothing);
+        self.replace(CacheState::Nothing);
     }
 
     /// Caches a list that the caller has derived, so that git need not be asked.
     pub(super) fn assume(&self, listed: Vec<Move>) {
-        self.replace(Known::Listed(Arc::new(listed)));
+        self.replace(CacheState::Listed(Arc::new(listed)));
     }
 
     /// Returns true for the configuration file.
@@ -121,7 +121,7 @@ impl TreeDiff<'_> {
     }
 
     /// Puts `known` into the cache, and returns what was there.
-    fn replace(&self, known: Known) -> Known {
+    fn replace(&self, known: CacheState) -> CacheState {
         std::mem::replace(&mut self.memory.borrow_mut().known, known)
     }
 

@@ -188,9 +188,8 @@ impl Contained {
     /// Lists the refused requests of the compose service `name`, in the syntax of
     /// `contained.allow`.
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
-        // `stack.recorded` lists the compose services that have their deployed definition in place
-        // of git's. What was noted about the files of the new commit does not apply to those.
-        let resolved = Some(&stack.resolved).filter(|_| !stack.recorded.contains(name));
+        // What was noted about the files of the new commit does not apply to a release.
+        let resolved = Some(&stack.resolved).filter(|_| !stack.kept_at_release.contains(name));
         let mut asked =
             self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
         // Check the host files that compose may have read. If a container can swap a link on such a

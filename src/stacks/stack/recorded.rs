@@ -97,7 +97,7 @@ impl Stacks {
                             recorded,
                         );
                     }
-                    stack.recorded.insert(name.clone());
+                    stack.kept_at_release.insert(name.clone());
                     if !declared {
                         stack.resolved.services.insert(name.clone());
                     }

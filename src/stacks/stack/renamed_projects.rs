@@ -26,7 +26,7 @@ pub fn renamed(service: &Service, stacks: &[Stack], record: &Record) -> Vec<Rena
     // A discovered folder that was moved in git continues the service of its old place. Its project
     // is then the heir of the recorded ones, even if no compose service has kept its name.
     let has_moved = service.discovered.as_ref().is_some_and(|member| member.continues().is_some());
-    let heir = stacks.first().filter(|_| has_moved && !service.is_leaving()).map(Stack::project);
+    let heir = stacks.first().filter(|_| has_moved && !service.has_left_git()).map(Stack::project);
     let mut all: Vec<Renamed> = Vec::new();
     for (from, past) in &record.projects {
         // The compose services that the project `from` had and no longer declares.

@@ -357,7 +357,7 @@ fn run_compose(
     clients: &Clients<'_>,
 ) -> Result<Resolved, Problem> {
     resolver.begin_stack(spec)?;
-    let plain = PlainFiles::lay_out(service, spec, env, resolver, clients)?;
+    let plain = PlainFiles::decrypt_into_export(service, spec, env, resolver, clients)?;
     let resolved = plain.conclude(resolver.resolve(spec, env, clients.clock.now()))?;
     match &service.contained {
         // The limits of `contained` apply to the host paths that files and links lead to.

@@ -107,6 +107,6 @@ fn an_old_version_explains_as_many_failures_as_it_had() {
 fn lost_exits_keep_the_part_of_their_life_from_before_the_last_look() {
     let mut log = ExitLog { until: at(23), ..log_of(&[(12, Clean)]) };
     log.extend(3, &[], at(48));
-    assert!(log.rests(SOAK), "{log:?}");
+    assert!(log.has_planned_exit(SOAK), "{log:?}");
     assert!(log.exits[1].at > at(23), "{log:?}");
 }

@@ -43,9 +43,9 @@ pub fn looping<'c>(
         if is_loop(&log, &inspected, soak, now) {
             found.push(container);
         }
-        // `rests` means that the last exit was planned. A worker that keeps exiting by design is
-        // not worth a write of the record in each run.
-        let is_as_before = log.rests(soak) && known.is_some_and(|known| known.rests(soak));
+        // A worker that keeps exiting by design is not worth a write of the record in each run.
+        let is_as_before =
+            log.has_planned_exit(soak) && known.is_some_and(|known| known.has_planned_exit(soak));
         if inspected.restart_count > 0 && !is_as_before {
             baseline.exits.insert(inspected.id.0, log);
         }

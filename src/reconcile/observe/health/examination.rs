@@ -12,7 +12,7 @@ use crate::decide::plan::{ServiceKey, StopTool};
 use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
 use crate::problem::Problem;
 use crate::problem::foreign::engine::{StatusText, shows_health, shows_success};
-use crate::reconcile::observe::condition::{is_server, left_down, was_stopped};
+use crate::reconcile::observe::condition::{is_server, left_down, was_stopped_on_purpose};
 use crate::state::Record;
 
 /// How a container fares.
@@ -122,7 +122,7 @@ fn of_exited(
     // If renew was about to replace this container, it still has to start a successor. The compose
     // service then counts as down, not as stopped or finished.
     let is_replaced = record.attempt(key).is_some_and(|it| it.before.contains(&seen.id.0));
-    Ok(if was_stopped(clients, seen, &record.stopped)? {
+    Ok(if was_stopped_on_purpose(clients, seen, &record.stopped)? {
         // A label may name a tool, such as docker-volume-backup, that will start it again.
         let tool = StopTool::of(&seen.labels);
         let entry = tool.and_then(|tool| left_down(&key.service, seen, Some(tool)));
@@ -164,9 +164,8 @@ fn is_crashing(
     let baseline = &record.pending.baseline;
     let mut log = exits(clients, seen, baseline.exits.get(&seen.id.0).cloned())?;
     // Exits that nobody saw count as planned if the old version exited that often by design.
-    // `rests` means that the last exit was planned.
     log.assume(baseline.habit(key));
     let has_just_failed =
-        seen.state == State::Restarting && seen.exit_code != 0 && !log.rests(USUAL_SOAK);
+        seen.state == State::Restarting && seen.exit_code != 0 && !log.has_planned_exit(USUAL_SOAK);
     Ok(has_just_failed || is_loop(&log, seen, USUAL_SOAK, clients.clock.now()))
 }

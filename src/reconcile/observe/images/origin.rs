@@ -3,7 +3,7 @@
 //! If somebody has built `shop:latest` here, it differs from the registry's image of that name, but
 //! that is no moved tag, and a pull would replace their build. Docker's classic image store gives
 //! only pulled images a registry digest. The containerd store gives one to all, so there the
-//! record, the engine and at last the registry are asked. Such a digest is called *unproven*, and
+//! record, the engine and at last the registry are asked. Such a digest is called *unverified*, and
 //! only images of the containerd store have one.
 //!
 //! An image with such a digest counts as pulled only if renew itself has pulled it or seen it in

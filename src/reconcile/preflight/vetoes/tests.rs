@@ -129,7 +129,7 @@ fn the_objection_of_a_script_is_shown_before_what_follows_from_it() {
 #[test]
 fn any_source_can_veto_all_stops() {
     let mut vetoes = of(&[Script]);
-    assert_eq!(vetoes.on_stops(), None);
+    assert_eq!(vetoes.veto_on_stops(), None);
     vetoes.add(Lease, Extent::Stops, problem(Lease));
-    assert_eq!(vetoes.on_stops(), Some((Lease, &problem(Lease))));
+    assert_eq!(vetoes.veto_on_stops(), Some((Lease, &problem(Lease))));
 }

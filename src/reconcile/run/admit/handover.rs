@@ -178,7 +178,7 @@ pub fn negotiate(
     }
     // A stack that has left git remembers its takers, so that it can run again if they fail (see
     // `succession`). A taker that is deployed and verified already is left out.
-    if scope.service.is_leaving() {
+    if scope.service.has_left_git() {
         plan.successors = exchange.successors(name);
         plan.successors.retain(|successor| !scope.cx.state.is_proven(successor));
     }

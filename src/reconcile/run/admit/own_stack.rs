@@ -81,7 +81,7 @@ pub fn admit(
         return Ok(());
     }
     // A change that no run has verified may need a rollback.
-    if actions.is_empty() && plan.observation.unproven.is_empty() {
+    if actions.is_empty() && plan.observation.unverified.is_empty() {
         return Ok(helper::forget(&cx.state, scope.name())?);
     }
     if let Some(freshness) = cx.clients.round.needed() {

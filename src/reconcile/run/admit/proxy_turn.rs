@@ -75,7 +75,7 @@ impl TurnWait {
         }
         let undone =
             Keys::from_iter(plan.actions.iter().filter(|it| plan.undoes(it)).map(Action::key));
-        let begun = &undone | &plan.observation.unproven;
+        let begun = &undone | &plan.observation.unverified;
         let changed = &changed_by(plan, record, &plan.actions) - &plan.vetoed(&plan.actions);
         let turn = turn_of(scope, plan, record, &(&changed | &begun))?;
         let may_wait = begun.is_empty() && !is_changing(record) && !sites::is_ordered(record);

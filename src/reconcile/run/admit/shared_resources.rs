@@ -28,7 +28,7 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
     let queue = &scope.cx.queue;
     // A run is settled if it has nothing to do, and no earlier change is left to verify. It
     // registers nothing if no other run has registered resources.
-    let is_settled = plan.observation.unproven.is_empty()
+    let is_settled = plan.observation.unverified.is_empty()
         && plan.actions.iter().all(|action| action.step == Step::Nothing && !action.pull);
     if is_settled && !queue.has_registrations() {
         return false;

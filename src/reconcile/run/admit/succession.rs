@@ -51,9 +51,9 @@ pub fn review(
     // Keep the successors that may still fail. One is dropped if it has left git or the
     // configuration, or is part of a release. All are dropped if this stack is back in git.
     succession.successors.retain(|successor| {
-        let service = cx.config.service(&successor.service).filter(|it| !it.is_leaving());
+        let service = cx.config.service(&successor.service).filter(|it| !it.has_left_git());
         let Some(service) =
-            service.filter(|_| scope.service.is_leaving() && !cx.state.is_proven(successor))
+            service.filter(|_| scope.service.has_left_git() && !cx.state.is_proven(successor))
         else {
             return false;
         };
@@ -85,19 +85,19 @@ pub fn review(
 /// cannot be created.
 pub fn await_renamed(scope: RunScope<'_>, plan: &mut Plan, predict_run: PredictRun) {
     let RunScope { cx, service, .. } = scope;
-    // `is_leaving` means that the folder has left git. Only the service's own run goes on here, and
-    // not a rollback, healing during a build, or a preview by another service.
+    // Only the service's own run goes on here, and not a rollback, healing during a build, or a
+    // preview by another service.
     let Some(own) = service
         .discovered
         .as_ref()
-        .filter(|_| service.is_leaving() && !scope.is_inner() && !cx.previews_partner.get())
+        .filter(|_| service.has_left_git() && !scope.is_inner() && !cx.previews_partner.get())
     else {
         return;
     };
     let comes_from_here = |other: &&Service| {
         other.discovered.iter().flat_map(|it| &it.moved).any(|it| it.folder == own.folder)
     };
-    let Some(heir) = cx.config.here().find(comes_from_here).filter(|it| !it.is_leaving()) else {
+    let Some(heir) = cx.config.here().find(comes_from_here).filter(|it| !it.has_left_git()) else {
         return;
     };
     let (name, actions) = (heir.name.to_string(), foreseen(cx, heir, predict_run));
@@ -156,7 +156,7 @@ pub fn predecessors<'a>(scope: RunScope<'a>, record: &Record) -> Vec<(&'a Servic
         it.service == scope.name() && !(record.is_release() && record.service(&it.key).is_some())
     };
     let mut all = Vec::new();
-    for leaving in scope.cx.config.here().filter(|service| service.is_leaving()) {
+    for leaving in scope.cx.config.here().filter(|service| service.has_left_git()) {
         let theirs = scope.cx.state.record(leaving.name.as_str()).unwrap_or_default();
         all.extend(theirs.successors().filter(is_new).map(|it| (leaving, it.clone())));
     }

@@ -77,7 +77,7 @@ pub fn check(
     // agreed.
     if let (None, Some(restore), Some(_)) = (&obstacle, &restore, order) {
         pre_script::ask_about(scope, plan, &restore.actions(plan, record), applied)?;
-        obstacle = plan.vetoes.on_stops().map(|(_, problem)| problem.clone());
+        obstacle = plan.vetoes.veto_on_stops().map(|(_, problem)| problem.clone());
     }
     let Some(mut why) = obstacle else { return Ok(WayBack::Clear(restore.map(Box::new))) };
     if let Some(order) = order {
@@ -185,7 +185,7 @@ impl RestorePlan {
         let users = Users::of(members.engine, &paths, |key| members.keys.contains(key))?;
         // The owners of the data stop, together with their clients. So does a client that only the
         // later version has, which only the snapshot's list of writers names.
-        let mut tied = ties.circle(&ties.owners(&places)).members;
+        let mut tied = ties.group_of(&ties.owners(&places)).members;
         tied.extend(due(record).flat_map(|copy| &copy.writers).map(|(key, _)| key.clone()));
         tied.retain(|key| members.keys.contains(key));
         // Of those, a container is removed if it is not of the release, and is being rolled back or

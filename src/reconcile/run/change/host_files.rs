@@ -62,7 +62,7 @@ pub fn move_for(
 ) -> Result<Unmoved, Problem> {
     let is_idle = plan.actions.iter().all(|it| it.step == Step::Nothing);
     let has_consent = !plan.target.git_wins.is_empty() || !record.accepted.is_empty();
-    if is_idle && !has_consent && plan.observation.unproven.is_empty() {
+    if is_idle && !has_consent && plan.observation.unverified.is_empty() {
         return files::move_for(scope, plan, record);
     }
     let actions = blocked::expected(scope, plan, &applied.tried)?;
@@ -110,7 +110,7 @@ impl Exchange {
             let ordered_away =
                 running.and_then(|it| it.service(&key)).filter(|it| !it.runs_as(released));
             let goes_back = plan.target.restores(&key)
-                && (plan.observation.unproven.contains(&key) && (is_ordered || record.went_back)
+                && (plan.observation.unverified.contains(&key) && (is_ordered || record.went_back)
                     || action.is_some_and(|it| {
                         has_left
                             || ordered_away.is_some()

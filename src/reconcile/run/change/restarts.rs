@@ -23,7 +23,7 @@ use crate::problem::Problem;
 use crate::reconcile::apply::launch::Launcher;
 use crate::reconcile::apply::restart;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
-use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::snapshot_need;
@@ -38,8 +38,8 @@ use crate::wait::Resumable;
 pub fn phases(mut todo: Todo, record: &Record, applied: &Applied) -> VecDeque<Applying> {
     todo.actions.retain(|action| !is_held(record, action));
     let mut phases = VecDeque::new();
-    if let Some((data_ties, _)) =
-        applied.stopped_for_data.as_ref().filter(|_| !applied.stopped_for_snapshot.is_empty())
+    if let Some(DataStop { ties: data_ties, .. }) =
+        applied.stopped_for_data.as_ref().filter(|_| !applied.stopped_early.is_empty())
     {
         let is_restart =
             |it: &&Action| it.starts_again() && record.data.stopped.contains(&it.key());
@@ -114,7 +114,7 @@ pub fn owed(
         let key = action.key();
         action.starts_again()
             && (owed.contains(&key) || action.restarts())
-            && !plan.observation.unproven.contains(&key)
+            && !plan.observation.unverified.contains(&key)
             && !applied.blocked.contains_key(&key)
     });
     // These starts are judged afresh, so the result of an earlier try in this run is forgotten.
@@ -198,8 +198,8 @@ fn try_follow_addresses(
 ) -> Result<(), Problem> {
     // The stopped containers are noted with the addresses that the proxies know. It takes two of
     // them to trade addresses.
-    let Some((ties, as_proxies_know)) =
-        applied.stopped_for_data.as_mut().filter(|(_, as_proxies_know)| as_proxies_know.len() > 1)
+    let Some(DataStop { ties, containers: as_proxies_know }) =
+        applied.stopped_for_data.as_mut().filter(|stop| stop.containers.len() > 1)
     else {
         return Ok(());
     };

@@ -16,7 +16,7 @@ use crate::reconcile::apply::vacate;
 use crate::reconcile::moved_data::moves;
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::admit::way_back::RestorePlan;
-use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::data_record;
@@ -133,7 +133,7 @@ pub fn with_data(
             "{name} still reads the replaced data; `docker restart {name}` gives it the restored"
         ));
     }
-    applied.stopped_for_data = Some((ties, stopping));
+    applied.stopped_for_data = Some(DataStop { ties, containers: stopping });
     Ok(())
 }
 
@@ -157,7 +157,7 @@ fn enter_copies(
     for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
         // After the exchange, the folder of the snapshot holds the present data, which the present
         // images wrote.
-        let users = ties.circle(&ties.owners(&[copy.place.clone()].into())).members;
+        let users = ties.group_of(&ties.owners(&[copy.place.clone()].into())).members;
         copy.writers = members.writers(&users, &before);
         copy.inode = chosen.get(&copy.path).copied();
         (copy.stage, copy.is_spare) = (CopyStage::Restoring, false);

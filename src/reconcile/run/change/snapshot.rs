@@ -5,7 +5,8 @@
 //! The owners of the data (the compose services that mount it writable) and their clients are
 //! stopped first, so that nothing writes meanwhile. The record (the service's state file) lists
 //! them before they stop, so the run after a kill starts them again. Normally they start in the
-//! apply step, as `restarts` describes.
+//! apply step, as `restarts` describes. A client that could write while the data may still go back
+//! is *held*: it stays down until the change has its verdict.
 
 use chrono::{DateTime, Utc};
 
@@ -21,7 +22,7 @@ use crate::reconcile::apply::vacate;
 use crate::reconcile::preflight::vetoes::Source;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::admit::blocked;
-use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::snapshot_need::{
@@ -38,10 +39,16 @@ use crate::wait::{Halt, Resumable};
 /// The state of the step.
 #[derive(Default)]
 pub struct Snapshotting {
-    /// The compose services whose change needs the snapshot.
-    changes: Keys,
-    /// The snapshot that is being taken, with the time at which all writers had stopped.
-    copying: Option<(SnapshotPlan, Copying, DateTime<Utc>)>,
+    /// Once this has members, a failure of the step is theirs, and not the whole run's.
+    changes_needing_snapshot: Keys,
+    in_progress: Option<InProgress>,
+}
+
+/// A snapshot that is being taken.
+struct InProgress {
+    snapshot: SnapshotPlan,
+    copying: Copying,
+    writers_stopped_at: DateTime<Utc>,
 }
 
 impl Snapshotting {
@@ -59,14 +66,14 @@ impl Snapshotting {
         report: &mut ServiceReport,
     ) -> Resumable<()> {
         let problem = match self.take(scope, plan, record, applied, report) {
-            Err(Halt::Failed(problem)) if !self.changes.is_empty() => problem,
+            Err(Halt::Failed(problem)) if !self.changes_needing_snapshot.is_empty() => problem,
             result => return result,
         };
         // The snapshot has failed. No data can go back, so no client has to stay down for that.
-        self.copying = None;
+        self.in_progress = None;
         record.data.held.clear();
         if problem.trouble == Trouble::Interrupted {
-            restarts::start(scope, plan, applied.stopped_for_snapshot.iter().rev());
+            restarts::start(scope, plan, applied.stopped_early.iter().rev());
             delete_unused(&mut record.data);
             return Err(problem.into());
         }
@@ -77,8 +84,9 @@ impl Snapshotting {
         }
         // Block the changes that needed it. If a check has forbidden all stops, that check is the
         // cause.
-        let source = plan.vetoes.on_stops().map_or(Source::Snapshot, |(source, _)| source);
-        let changes = self.changes.iter().map(|key| (key.clone(), problem.clone()));
+        let source = plan.vetoes.veto_on_stops().map_or(Source::Snapshot, |(source, _)| source);
+        let changes =
+            self.changes_needing_snapshot.iter().map(|key| (key.clone(), problem.clone()));
         plan.vetoes.add_services(source, changes.into_map());
         Ok(())
     }
@@ -94,11 +102,11 @@ impl Snapshotting {
         applied: &mut Applied,
         report: &mut ServiceReport,
     ) -> Resumable<()> {
-        if self.copying.is_none() && plan.snapshot.is_wanted {
+        if self.in_progress.is_none() && plan.snapshot.is_wanted {
             // Only the actions that are expected to pass the checks count.
             let actions = blocked::expected(scope, plan, &applied.tried)?;
-            self.changes = due(scope, plan, &actions);
-            if self.changes.is_empty() {
+            self.changes_needing_snapshot = due(scope, plan, &actions);
+            if self.changes_needing_snapshot.is_empty() {
                 return Ok(());
             }
             // A script or a wait for a lock may have taken long.
@@ -111,32 +119,36 @@ impl Snapshotting {
                 return Err(impossible(why, "the next run waits for it").into());
             }
             // A check that forbids all stops forbids those for a snapshot too.
-            plan.vetoes.on_stops().map_or(Ok(()), |(_, problem)| Err(problem.clone()))?;
+            plan.vetoes.veto_on_stops().map_or(Ok(()), |(_, problem)| Err(problem.clone()))?;
             let copying = prepare(scope, plan, &snapshot, record, report)?;
             stop(scope, plan, &snapshot, actions, record, applied, report)?;
-            self.copying = Some((snapshot, copying, scope.now()));
+            self.in_progress =
+                Some(InProgress { snapshot, copying, writers_stopped_at: scope.now() });
         }
-        let Some((snapshot, copying, since)) = &mut self.copying else { return Ok(()) };
-        let inodes = copying.advance(scope.cx.clients, *since)?;
+        let Some(InProgress { snapshot, copying, writers_stopped_at }) = &mut self.in_progress
+        else {
+            return Ok(());
+        };
+        // While the copy runs, this parks the run, which comes back here.
+        let inodes = copying.advance(scope.cx.clients, *writers_stopped_at)?;
         plan.observe_again(scope, record)?;
         // The data is copied. The inode of each folder is recorded, since it tells later whether
         // that folder has been exchanged with the data.
         let mut taken = record.clone();
         for (path, inode) in inodes {
             for copy in taken.data.copies.iter_mut().filter(|copy| copy.path == path) {
-                (copy.inode, copy.taken, copy.stage) = (Some(inode), *since, CopyStage::Fresh);
+                (copy.inode, copy.taken, copy.stage) =
+                    (Some(inode), *writers_stopped_at, CopyStage::Fresh);
             }
         }
         record.replace(taken)?;
-        // The plan shows the stop and start of the compose services that have no change of their
-        // own.
-        snapshot.enter(plan);
+        snapshot.add_restarts_to(plan);
         // From here on renew notes who talks to these containers. The data does not go back if they
         // may have served users.
         if let Some(traffic) = scope.traffic.filter(|_| !plan.snapshot.is_first_start) {
             let mut traffic = traffic.borrow_mut();
-            *traffic = Traffic::of(snapshot.circle.members.clone(), *since);
-            traffic.keep_up(scope.cx.clients);
+            *traffic = Traffic::of(snapshot.group.members.clone(), *writers_stopped_at);
+            traffic.poll_if_due(scope.cx.clients);
         }
         Ok(())
     }
@@ -154,7 +166,7 @@ fn prepare(
     if !scope.cx.clients.stop.may_change() {
         return Err(Problem::interrupted());
     }
-    data_record::give_up(scope, record, &snapshot.scan.in_the_way, report)?;
+    data_record::delete_for_room(scope, record, &snapshot.scan.in_the_way, report)?;
     let (copies, mut new_record) = (entries(scope, plan, snapshot, record)?, record.clone());
     // The snapshot of an earlier change is from here on restored only on request.
     new_record.data.advance(CopyStage::Fresh, CopyStage::Kept);
@@ -169,28 +181,28 @@ fn prepare(
 }
 
 /// The record's entries for the snapshot, one for each copied folder, with the images that wrote
-/// its data. A circle is some data with all its owners and clients, which goes back as a whole.
+/// its data.
 fn entries(
     scope: RunScope<'_>,
     plan: &Plan,
     snapshot: &SnapshotPlan,
     record: &Record,
 ) -> Result<Vec<DataCopy>, Problem> {
-    let SnapshotPlan { scan, ties, circle, .. } = snapshot;
+    let SnapshotPlan { scan, ties, group, .. } = snapshot;
     let members = plan.members(scope)?;
     let now = scope.now();
     let mut users =
-        plan.observation.containers.iter().filter(|it| circle.members.contains(&it.key()));
+        plan.observation.containers.iter().filter(|it| group.members.contains(&it.key()));
     // If a failed version has run on this data, the current release may not be able to read it.
     let after_failure = users.any(|it| {
-        let is_unproven = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
-        it.state == State::Restarting || is_unproven && it.state != State::Created
+        let is_unverified = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
+        it.state == State::Restarting || (is_unverified && it.state != State::Created)
     });
     // Each entry also names the data of the same owners and clients that the snapshot leaves out.
     let uncopied = scanner(scope, plan).uncopied(&scan.parts)?;
     let mut copies = Vec::new();
     for part in &scan.parts {
-        let tied = ties.circle(&ties.owners(&[part.place.clone()].into()));
+        let tied = ties.group_of(&ties.owners(&[part.place.clone()].into()));
         let left_out = uncopied.iter().filter(|(_, users)| !users.is_disjoint(&tied.members));
         copies.push(DataCopy {
             after_failure,
@@ -213,14 +225,14 @@ fn stop(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
-    let (clients, SnapshotPlan { ties, stopping, .. }) = (scope.cx.clients, snapshot);
+    let SnapshotPlan { ties, stopping, .. } = snapshot;
     super::before_early_stop(scope, plan, actions, stopping, record, applied)?;
-    applied.stopped_for_data = Some((ties.clone(), stopping.clone()));
+    applied.stopped_for_data = Some(DataStop { ties: ties.clone(), containers: stopping.clone() });
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
     // An owner that keeps its version gets extra time to stop.
-    let unchanged_owners = &ties.owners(&snapshot.circle.places) - &snapshot.changed;
-    vacate::stop(clients, record, stopping, &unchanged_owners)?
+    let unchanged_owners = &ties.owners(&snapshot.group.places) - &snapshot.changed;
+    vacate::stop(scope.cx.clients, record, stopping, &unchanged_owners)?
         .into_iter()
         .for_each(|it| report.warn(it));
     record.store()

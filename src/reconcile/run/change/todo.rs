@@ -48,7 +48,7 @@ impl Todo {
             possible(&plan.actions, &obstacles, &applied.tried, observed, |it| !is_vetoed(it));
         // The containers that the snapshot has stopped start again, unless they are replaced or
         // removed.
-        snapshot_need::restarts(&mut actions, &applied.stopped_for_snapshot);
+        snapshot_need::restarts(&mut actions, &applied.stopped_early);
         applied.blocked = blocked::to_report(plan, &unmoved, &applied.tried);
         for action in &plan.actions {
             if (action.makes() || action.step == Step::Signal) && obstacles.waits_for_files(action)

@@ -327,8 +327,7 @@ impl Ending<'_> {
         let is_rebuilt = declared.policy.builder == Builder::Renew
             && has_new_image(self.plan, &key)
             && !build.is_some_and(|build| build.only_bases_changed);
-        // `unproven` compose services have new containers that are not verified yet.
-        let has_taken_effect = observation.unproven.contains(&key);
+        let has_taken_effect = observation.unverified.contains(&key);
         // An attempt is a change that has begun and is not known to be good. It counts if it brings
         // other mounted files, or if its containers exist and have another declaration.
         let is_begun = self.record.attempt(&key).is_some_and(|it| {

@@ -18,7 +18,7 @@ pub fn queue_repairs(scope: RunScope<'_>, plan: &Plan, applied: &Applied) {
     // signal, or stopped for a snapshot.
     let mut started = applied.restarted_dependents.clone();
     started.extend(applied.tried.iter().filter(|it| it.step != Step::Signal).map(Action::key));
-    started.extend(applied.stopped_for_snapshot.iter().map(Container::key));
+    started.extend(applied.stopped_early.iter().map(Container::key));
     let mut dependents = BTreeSet::new();
     for container in started.iter().flat_map(|key| plan.observation.containers_of(key)) {
         dependents.extend(scope.cx.worktree.ownership().dependents(&container.name));

@@ -38,7 +38,7 @@ use crate::docker::temporary_name::is_temporary;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::helper::task::HelperTask;
 use crate::reconcile::moved_data::moves;
-use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped};
+use crate::reconcile::observe::condition::{KILLED, TERMINATED, was_stopped_on_purpose};
 use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::health::waived_checks::hide_waived_check;
@@ -315,7 +315,7 @@ impl Review<'_> {
     fn failed_by_itself(&self, seen: &Inspected) -> Result<bool, Problem> {
         let (clients, now) = (self.scope.cx.clients, self.scope.now());
         let has_ended = seen.state == State::Exited;
-        if has_ended && was_stopped(clients, seen, &self.record.stopped)? {
+        if has_ended && was_stopped_on_purpose(clients, seen, &self.record.stopped)? {
             return Ok(false);
         }
         // A new connection, because an engine that is shutting down still answers on the old one.
@@ -345,13 +345,13 @@ impl Review<'_> {
         let mut setting =
             Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks, &cx.state);
         // An application may exit only now because its database, which changed with it, was slow.
-        // So what it needs of the change is marked as possibly still starting (`unproven`). That
+        // So what it needs of the change is marked as possibly still starting. That
         // does not excuse a failing health check.
         for other in changed.into_iter().filter(|_| !seen.is_unhealthy()) {
             if is_named(&other, self.record.service(&other))
                 || setting.relation(&other) == Relation::Dependency
             {
-                setting.unproven.insert(other);
+                setting.unverified.insert(other);
             }
         }
         let mut neighbours = Neighbours::of(cx.clients, seen, &setting)?;

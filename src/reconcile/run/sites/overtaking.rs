@@ -96,7 +96,7 @@ pub fn fix_of(
         let released = record.service(key).map(|it| &it.image_id);
         plan.observation.containers_of(key).any(|it| Some(&it.image_id.0) != released)
     };
-    let changed = &changed_by(plan, record, &applied.tried) | &plan.observation.unproven;
+    let changed = &changed_by(plan, record, &applied.tried) | &plan.observation.unverified;
     if changed.iter().any(has_new_image) {
         return None;
     }

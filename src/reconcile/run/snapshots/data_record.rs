@@ -205,7 +205,7 @@ pub fn expire(
 
 /// Deletes snapshots to make room for a new one. All other copies of the same moment go with those
 /// in the folders, since half of a snapshot is of no use.
-pub fn give_up(
+pub fn delete_for_room(
     scope: RunScope<'_>,
     record: &mut LockedRecord<'_>,
     copy_folders: &BTreeSet<PathBuf>,

@@ -3,8 +3,8 @@
 //!
 //! A restore takes away all that was written since the snapshot. That is right if only a crashing
 //! `web` could have written to `db`, and wrong if `web` has taken orders meanwhile. The question is
-//! asked for a circle: data together with its owners, which mount it writable, and their clients. A
-//! circle goes back as a whole or not at all.
+//! asked for a group: data together with its owners, which mount it writable, and their clients. A
+//! group goes back as a whole or not at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +16,7 @@ use super::since_snapshot::with_neighbourhood;
 use super::snapshot_need::outside_tie;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::Circle;
+use crate::decide::snapshots::DataGroup;
 use crate::decide::snapshots::writers::{
     Contact, Proof, Ran, Silences, Stays, WriteSource, Writer,
 };
@@ -82,10 +82,10 @@ pub fn find(
     let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
-    let circle = ties.circle(involved_in_failure);
-    fresh.retain(|copy| circle.places.contains(&copy.place));
-    let ran = ran(scope, plan, record, change, &circle, taken)?;
-    let places: Vec<&Path> = circle.places.iter().map(AsRef::as_ref).collect();
+    let group = ties.group_of(involved_in_failure);
+    fresh.retain(|copy| group.places.contains(&copy.place));
+    let ran = ran(scope, plan, record, change, &group, taken)?;
+    let places: Vec<&Path> = group.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     // A restore needs that no container outside this service writes to the data, and that nothing,
     // such as `on_failure: "keep"`, hinders the rollback of a compose service that uses it.
@@ -98,21 +98,21 @@ pub fn find(
     // The data stays if it belongs with something that would not go back, if not all of it was
     // copied, if a person may have repaired it during a pause, or if the new version has served
     // users. Otherwise it goes back only if every writer but the failed version can be ruled out.
-    let verdict = if let Some(tie) = outside_tie(scope, plan, &circle)? {
+    let verdict = if let Some(tie) = outside_tie(scope, plan, &group)? {
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
         Err(Stays::Partial)
     } else if was_paused(scope, taken)? {
         Err(Stays::Paused)
-    } else if let Some(key) = change.served.surely.intersection(&circle.members).next() {
+    } else if let Some(key) = change.served.surely.intersection(&group.members).next() {
         Err(Stays::Served(key.clone()))
     } else {
-        let since = since_snapshot::observe(scope, plan, &circle, ran, taken)?;
+        let since = since_snapshot::observe(scope, plan, &group, ran, taken)?;
         ties.rule_out_writers(&since).map_err(Stays::Writer)
     };
     Ok(Some(DataRollback {
         copies,
-        users: &circle.members & change.changed,
+        users: &group.members & change.changed,
         why_data_stays: verdict.clone().err(),
         silences: verdict.unwrap_or_default(),
     }))
@@ -170,18 +170,18 @@ fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem
         || events::has_pause(state, scope.name(), since)?)
 }
 
-/// Finds the members of a circle that have run since its snapshot was `taken`, and in which
+/// Finds the members of a group that have run since its snapshot was `taken`, and in which
 /// version.
 fn ran(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
     Change { changed, failed, served }: &Change<'_>,
-    circle: &Circle,
+    group: &DataGroup,
     taken: DateTime<Utc>,
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
     let (members, mut ran) = (plan.members(scope)?, BTreeMap::new());
-    for container in members.ran(&circle.members, taken)? {
+    for container in members.ran(&group.members, taken)? {
         let key = container.key();
         let has_same_image =
             record.service(&key).is_some_and(|recorded| recorded.image_id == container.image_id.0);

@@ -12,7 +12,7 @@ use super::since_snapshot;
 use super::snapshot_need::{SnapshotPlan, data, due, names, new_images, scanner, without_snapshot};
 use crate::decide::needs::Keys;
 use crate::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
-use crate::decide::snapshots::{Circle, Role};
+use crate::decide::snapshots::{DataGroup, Role};
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -23,15 +23,15 @@ use crate::reconcile::snapshots::traffic::may_listen;
 /// is copied, what is left out, and what a failure would mean. If no snapshot is needed now, the
 /// notes name the obstacles that a later one would meet.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
-    // A circle is some data (`places`) with its owners and clients (`members`).
-    let (mut notes, mut copied) = (Vec::new(), Circle::default());
+    // A group is some data (`places`) with its owners and clients (`members`).
+    let (mut notes, mut copied) = (Vec::new(), DataGroup::default());
     match SnapshotPlan::of(scope, plan, &plan.actions) {
         Ok(Some(snapshot)) => {
             notes.push(format!("a snapshot is taken first: {}", snapshot.describe()));
             notes
                 .extend(describe(scope, plan, &snapshot).unwrap_or_else(|it| vec![it.to_string()]));
-            snapshot.enter(plan);
-            copied = snapshot.circle;
+            snapshot.add_restarts_to(plan);
+            copied = snapshot.group;
         }
         // Only a first start gets here. Any other change has been blocked by the obstacle before.
         Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
@@ -57,19 +57,19 @@ pub fn left_out(plan: &Plan) -> Option<String> {
 /// Returns a note on data that the `snapshot` list names but that this change does not copy, with
 /// advice. If `web` gets a new image but has no `depends_on` on `db`, renew sees no tie between
 /// them, and does not copy the data of `db`.
-fn untied_data_note(scope: RunScope<'_>, plan: &Plan, copied_circle: &Circle) -> Option<String> {
+fn untied_data_note(scope: RunScope<'_>, plan: &Plan, copied_group: &DataGroup) -> Option<String> {
     // The compose services that get a new image, but neither call for a snapshot nor are part of
     // it.
     let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
-        - &copied_circle.members;
+        - &copied_group.members;
     // A note is of use only if there is such a compose service, or some other data is copied.
-    if untied.is_empty() && copied_circle.places.is_empty() || plan.snapshot.is_first_start {
+    if untied.is_empty() && copied_group.places.is_empty() || plan.snapshot.is_first_start {
         return None;
     }
     let (listed, _) = data(scope, plan).ok()?;
     let mut not_copied = Vec::new();
     for (place, wanted) in listed.iter().filter(|(_, wanted)| wanted.origin == Origin::Named) {
-        not_copied.extend((!copied_circle.places.contains(place)).then(|| wanted.data.to_string()));
+        not_copied.extend((!copied_group.places.contains(place)).then(|| wanted.data.to_string()));
     }
     let advice = match scope.service.starts_first() {
         true => "with start_first, only a new image of its owner copies it",
@@ -86,7 +86,7 @@ fn describe(
     plan: &Plan,
     snapshot: &SnapshotPlan,
 ) -> Result<Vec<String>, Problem> {
-    let SnapshotPlan { circle, held, changed, .. } = snapshot;
+    let SnapshotPlan { group, held, changed, .. } = snapshot;
     let mut notes = Vec::new();
     if !held.is_empty() {
         notes.push(format!("kept down until the change is judged: {}", names(held)));
@@ -97,7 +97,7 @@ fn describe(
     }
     // renew never restores by itself if `snapshot: true` has left data out, or if the data is tied
     // to something outside, such as a database of another stack.
-    if snapshot.is_partial(circle) {
+    if snapshot.is_partial(group) {
         let why =
             snapshot.outside_ties.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
         notes.push(format!("if the change fails, the data stays: {why}"));
@@ -105,13 +105,13 @@ fn describe(
     }
     // Name the other data that the members can write, and that is not copied.
     let mut uncopied = scanner(scope, plan).uncopied(&snapshot.scan.parts)?;
-    uncopied.retain(|_, users| !users.is_disjoint(&circle.members));
+    uncopied.retain(|_, users| !users.is_disjoint(&group.members));
     if !uncopied.is_empty() {
         let names = Vec::from_iter(uncopied.into_keys()).join(", ");
         notes.push(format!("not in the snapshot, and so not back after a failure: {names}"));
     }
     // First imagine that every changed member fails.
-    let changed = changed & &circle.members;
+    let changed = changed & &group.members;
     let silences = match if_failing(scope, plan, snapshot, &changed)? {
         Ok(silences) => silences,
         Err(writer) => {
@@ -150,7 +150,7 @@ fn if_failing(
 ) -> Result<Result<Silences, Writer>, Problem> {
     // Predict how each member would have run. The `held` ones stay down during the change.
     let mut ran = BTreeMap::new();
-    for key in snapshot.circle.members.difference(&snapshot.held) {
+    for key in snapshot.group.members.difference(&snapshot.held) {
         let how = if failed.contains(key) {
             Ran::Failed
         } else if snapshot.changed.contains(key) {
@@ -171,7 +171,7 @@ fn if_failing(
     }
     // Take the real neighbours of the members, but assume that there was no traffic: no caller from
     // outside, and no packet from a neighbour.
-    let mut since = since_snapshot::observe(scope, plan, &snapshot.circle, ran, scope.now())?;
+    let mut since = since_snapshot::observe(scope, plan, &snapshot.group, ran, scope.now())?;
     since.outsiders.clear();
     for neighbours in since.neighbours.values_mut() {
         // The clients that will be kept down during the change are still running at this point.

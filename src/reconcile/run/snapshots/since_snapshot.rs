@@ -3,7 +3,7 @@
 //!
 //! A restore would lose their writes, such as those that came through a tunnel container in the
 //! network of `db`. This module collects the neighbours and their traffic, and `decide::snapshots`
-//! judges them. A circle is the copied data with its members: the compose services that mount it
+//! judges them. A group is the copied data with its members: the compose services that mount it
 //! writable, and their clients.
 
 use std::collections::BTreeMap;
@@ -13,28 +13,28 @@ use chrono::{DateTime, Utc};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::decide::snapshots::writers::{Contact, Outsider, Ran, SinceSnapshot};
-use crate::decide::snapshots::{Circle, DataTies};
+use crate::decide::snapshots::{DataGroup, DataTies};
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::neighbours::Neighbourhood;
 use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
 
-/// Collects who could have called the members of a circle since a snapshot was taken.
+/// Collects who could have called the members of a group since a snapshot was taken.
 ///
 /// A neighbour is a container that can reach a member. An outsider is any other caller, such as a
 /// program on the host.
 pub fn observe(
     scope: RunScope<'_>,
     plan: &Plan,
-    circle: &Circle,
+    group: &DataGroup,
     members_that_ran: BTreeMap<ServiceKey, Ran>,
     snapshot_at: DateTime<Utc>,
 ) -> Result<SinceSnapshot, Problem> {
     with_neighbourhood(scope, plan, snapshot_at, |host| {
-        let others_that_ran = host.beside(&circle.members)?;
+        let others_that_ran = host.beside(&group.members)?;
         let mut since = SinceSnapshot { beside: others_that_ran, ..SinceSnapshot::default() };
-        since.down = circle
+        since.down = group
             .members
             .iter()
             .filter(|key| !members_that_ran.contains_key(key))
@@ -78,7 +78,7 @@ pub fn in_demand(
     scope: RunScope<'_>,
     plan: &Plan,
     ties: &DataTies,
-    circle: &Circle,
+    group: &DataGroup,
     clients: &Keys,
 ) -> Result<Keys, Problem> {
     let members = plan.members(scope)?;
@@ -96,8 +96,8 @@ pub fn in_demand(
     let host = Neighbourhood::of(members.engine, &traffic, &members.keys)?;
     // Traffic with these shows no hidden need: the members, their sidecars, and the compose
     // services that the members are declared to need.
-    let mut accounted_for = ties.with_sidecars(&circle.members);
-    accounted_for.extend(circle.members.iter().flat_map(|key| ties.needs(key)));
+    let mut accounted_for = ties.with_sidecars(&group.members);
+    accounted_for.extend(group.members.iter().flat_map(|key| ties.needs(key)));
     let mut found = Keys::new();
     for container in listening {
         let is_needed = host.around(container)?.iter().any(|neighbour| match &neighbour.key {

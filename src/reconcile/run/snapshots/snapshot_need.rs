@@ -3,7 +3,7 @@
 //!
 //! Suppose that `snapshot` lists the volume of `db`, and that `web` gets a new image, which may
 //! migrate the database. `db` is the owner of that data, since it mounts it writable, and `web` is
-//! a client of `db`. Data, owners and clients that are connected by such ties form a circle, which
+//! a client of `db`. Data, owners and clients that are connected by such ties form a group, which
 //! stops and is copied at one moment. An unchanged client such as `backup` may be held, which means
 //! kept down until the change is judged, so that a restore loses none of its writes.
 
@@ -17,7 +17,7 @@ use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{Circle, DataTies, Parts, Role, SnapshotFor};
+use crate::decide::snapshots::{DataGroup, DataTies, Parts, Role, SnapshotFor};
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
@@ -43,7 +43,7 @@ pub struct SnapshotPlan {
     /// Which compose services own which data, and which are their clients.
     pub ties: DataTies,
     /// The folders of the data (`places`), with their owners and clients (`members`).
-    pub circle: Circle,
+    pub group: DataGroup,
     /// The compose services that the run removes, or gives another image.
     pub changed: Keys,
     /// The containers that stop for it, in that order.
@@ -51,7 +51,7 @@ pub struct SnapshotPlan {
     /// The compose services that stay down until the change is judged.
     pub held: Keys,
     /// The ties to something outside the snapshot, such as a database of another stack. Each is
-    /// listed under one data path of its circle.
+    /// listed under one data path of its group.
     pub outside_ties: BTreeMap<PathBuf, OutsideTie>,
 }
 
@@ -135,7 +135,7 @@ fn acted_on(actions: &[Action]) -> Keys {
 /// Scans the data that the `due` compose services are tied to, once in a run.
 fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Problem> {
     let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
-    let places = ties.circle(due).places;
+    let places = ties.group_of(due).places;
     let mut listed = listed.clone();
     listed.retain(|place, _| places.contains(place));
     // A refused change may be one that moves the folder of `db`. The folder that git names then
@@ -159,33 +159,33 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
     scans.entry(places).or_insert_with(|| scanner(scope, plan).scan(&listed, earlier, &own)).clone()
 }
 
-/// Returns the circle around the data that is really copied. No container stops for data that the
+/// Returns the group around the data that is really copied. No container stops for data that the
 /// scan has left out.
-fn copied_circle(ties: &DataTies, scan: &DataScan) -> Circle {
+fn copied_group(ties: &DataTies, scan: &DataScan) -> DataGroup {
     let places: BTreeSet<PathBuf> = scan.parts.iter().map(|part| part.place.clone()).collect();
-    ties.circle(&ties.owners(&places))
+    ties.group_of(&ties.owners(&places))
 }
 
-/// Finds a tie from a circle to something that would not be restored with it, such as a database of
+/// Finds a tie from a group to something that would not be restored with it, such as a database of
 /// another stack. This matters only under `snapshot: true`: data that a person has listed by name
 /// may be restored alone.
 pub fn outside_tie(
     scope: RunScope<'_>,
     plan: &Plan,
-    circle: &Circle,
+    group: &DataGroup,
 ) -> Result<Option<OutsideTie>, Problem> {
     if !scope.service.snapshots_all_data() {
         return Ok(None);
     }
     let (listed, ties) = data(scope, plan)?;
     let is_named = |place| listed.get(place).is_some_and(|it| it.origin == Origin::Named);
-    if circle.places.iter().all(is_named) {
+    if group.places.iter().all(is_named) {
         return Ok(None);
     }
-    // A circle that was made from the record has only the data that was copied, so it is widened to
+    // A group that was made from the record has only the data that was copied, so it is widened to
     // all data of its members.
-    let circle = &ties.circle(&circle.members);
-    Outside { state: &scope.cx.state, all_members: &plan.members(scope)?, listed, ties, circle }
+    let group = &ties.group_of(&group.members);
+    Outside { state: &scope.cx.state, all_members: &plan.members(scope)?, listed, ties, group }
         .tie()
 }
 
@@ -204,15 +204,15 @@ impl SnapshotPlan {
             return Ok(None);
         }
         let ((_, ties), scan) = (data(scope, plan)?, scan(scope, plan, &due)?);
-        let circle =
-            if scan.left_out.is_empty() { ties.circle(&due) } else { copied_circle(ties, &scan) };
+        let group =
+            if scan.left_out.is_empty() { ties.group_of(&due) } else { copied_group(ties, &scan) };
         // There is nothing to copy: no data exists, or a first start finds only empty folders.
         if scan.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
             return Ok(None);
         }
         // Stopping containers needs enough healthy peer hosts. Ask the gate, which checks that,
         // about the restarts that the snapshot would cause.
-        let (stopping, mut stops) = (plan.to_stop(scope, ties, &circle.members), Vec::new());
+        let (stopping, mut stops) = (plan.to_stop(scope, ties, &group.members), Vec::new());
         restarts(&mut stops, &stopping);
         plan.gate(scope).check(&mut stops, &plan.observation)?;
         if let Some(refused) = stops.into_iter().find(|action| action.reason == Reason::Refused) {
@@ -225,17 +225,17 @@ impl SnapshotPlan {
             action.step == Step::Remove || action.makes() && changes_image(plan, action)
         });
         let changed = changing.map(Action::key).collect();
-        // The data may fall into several independent circles. Look once in each for a tie to the
+        // The data may fall into several independent groups. Look once in each for a tie to the
         // outside.
-        let (mut outside_ties, mut unchecked) = (BTreeMap::new(), circle.places.clone());
+        let (mut outside_ties, mut unchecked) = (BTreeMap::new(), group.places.clone());
         while let Some(place) = unchecked.pop_first() {
-            let tied = ties.circle(&ties.owners(&[place.clone()].into()));
+            let tied = ties.group_of(&ties.owners(&[place.clone()].into()));
             outside_ties.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
             unchecked = &unchecked - &tied.places;
         }
         let (ties, held) = (ties.clone(), Keys::new());
         let mut snapshot =
-            SnapshotPlan { scan, ties, circle, changed, stopping, held, outside_ties };
+            SnapshotPlan { scan, ties, group, changed, stopping, held, outside_ties };
         snapshot.held = snapshot.to_hold(scope, plan, actions)?;
         Ok(Some(snapshot))
     }
@@ -248,34 +248,34 @@ impl SnapshotPlan {
         plan: &Plan,
         actions: &[Action],
     ) -> Result<Keys, Problem> {
-        let SnapshotPlan { ties, circle, .. } = self;
+        let SnapshotPlan { ties, group, .. } = self;
         let mut running: Keys = plan.observation.containers.iter().map(Container::key).collect();
         running.retain(|key| plan.is_running(key));
         let (acted_on, changed) = (acted_on(actions), self.changed.clone());
         // First find the candidates. Then exclude those that a running container seems to need
         // although no compose file says so.
         let mut parts = Parts { acted_on, changed, running, in_demand: Keys::new() };
-        parts.in_demand = in_demand(scope, plan, ties, circle, &ties.held(circle, &parts))?;
+        parts.in_demand = in_demand(scope, plan, ties, group, &ties.held(group, &parts))?;
         // A client that has crashed is held too, or healing would start it during the change.
         let starting = actions.iter().filter(|it| it.starts_again()).map(Action::key);
         let returning: Keys = self.stopping.iter().map(Container::key).chain(starting).collect();
-        let mut held = &ties.held(circle, &parts) & &returning;
+        let mut held = &ties.held(group, &parts) & &returning;
         // Holding a client is pointless if its data would not be restored automatically anyway.
-        held.retain(|key| !self.is_partial(&ties.circle(&[key.clone()].into())));
+        held.retain(|key| !self.is_partial(&ties.group_of(&[key.clone()].into())));
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` has left out some data of a circle, or the circle is tied
+    /// Returns true if `snapshot: true` has left out some data of a group, or the group is tied
     /// to something outside. renew then restores none of its data by itself.
-    pub fn is_partial(&self, circle: &Circle) -> bool {
-        circle.places.iter().any(|place| {
+    pub fn is_partial(&self, group: &DataGroup) -> bool {
+        group.places.iter().any(|place| {
             self.scan.left_out.contains_key(place) || self.outside_ties.contains_key(place)
         })
     }
 
     /// Shows in the plan that compose services which have nothing else to do stop for the snapshot
     /// and start again.
-    pub fn enter(&self, plan: &mut Plan) {
+    pub fn add_restarts_to(&self, plan: &mut Plan) {
         let mut starts = Vec::new();
         restarts(&mut starts, &self.stopping);
         for action in plan
@@ -320,17 +320,17 @@ pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Opti
     let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
     let (_, ties) = data(scope, plan).ok()?;
     // Finds a job that the snapshot would stop, and that the change does not touch anyway.
-    let find_in = |circle: Circle| {
-        let mut stopping = plan.to_stop(scope, ties, &circle.members).into_iter();
+    let find_in = |group: DataGroup| {
+        let mut stopping = plan.to_stop(scope, ties, &group.members).into_iter();
         stopping.find(|it| {
             ties.has_role(&it.key(), Role::Job) && !acted_on(actions).contains(&it.key())
         })
     };
-    let job = find_in(ties.circle(&due))?;
+    let job = find_in(ties.group_of(&due))?;
     // The data is scanned only once there is such a job. If the scan leaves data out, fewer
     // containers stop, and the job may not be among them.
     match scan(scope, plan, &due) {
-        Ok(scan) if !scan.left_out.is_empty() => find_in(copied_circle(ties, &scan)),
+        Ok(scan) if !scan.left_out.is_empty() => find_in(copied_group(ties, &scan)),
         _ => Some(job),
     }
 }

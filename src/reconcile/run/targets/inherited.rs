@@ -11,10 +11,8 @@ use crate::state::{Record, ServiceRecord};
 /// Makes up an action for each change that has its containers but is not verified yet.
 pub fn actions(target: &Target, record: &Record, observation: &Observation) -> Vec<Action> {
     let mut actions = Vec::new();
-    // `unproven` lists those compose services. An attempt is the note in the `record` (the state
-    // file) that a change has begun. `record` still has the old version, whereas
-    // `observation.record` already shows the new one.
-    for key in &observation.unproven {
+    // `record` still has the old version, whereas `observation.record` already shows the new one.
+    for key in &observation.unverified {
         let attempt = record.attempt(key).filter(|attempt| !attempt.ended);
         let Some((attempt, new)) = attempt.zip(observation.record.service(key)) else { continue };
         let mut action = between(key, record.service(key), new);

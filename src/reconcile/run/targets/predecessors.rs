@@ -68,7 +68,7 @@ pub fn find(
     let others = others.filter_map(|name| Some((state.record(&name).ok()?, name)));
     for (record, service) in others.chain([(record.clone(), scope.name().to_owned())]) {
         // The whole service is no longer configured, or is being taken down.
-        let is_gone = scope.cx.config.service(&service).is_none_or(|owner| owner.is_leaving());
+        let is_gone = scope.cx.config.service(&service).is_none_or(|owner| owner.has_left_git());
         for (key, recorded) in record.services() {
             let has_left = is_gone || service == scope.name() && !stacks.declares_in(&key);
             // One that stays counts only if the newcomer opens its data with an image of the same

@@ -78,7 +78,7 @@ fn has_work(
         // A container would get a secret that is still encrypted.
         || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty())
         // A change has yet to be verified.
-        || !observation.unproven.is_empty()
+        || !observation.unverified.is_empty()
         // A container that git has dropped, and that is to be stopped, runs.
         || observation.containers.iter().any(|it| observation.stopped_orphans.is_up(it))
         // A rollback has yet to be checked, or to restore data.

@@ -188,9 +188,9 @@ fn beside_images(at: &Versions<'_>, moved_tags: &Keys) -> Result<Keys, Problem> 
     let mut actions = at.changes(&observed);
     actions.retain(|action| at.follows_git(action) || action.reason == Reason::Dependent);
     // The planner does not see a change whose containers exist already, because it has failed or is
-    // not verified yet (`unproven`).
+    // not verified yet.
     let failed = moved_tags.iter().filter(|key| has_failed_on_old_image(at, key));
-    let begun = at.observation.unproven.iter().chain(failed).cloned();
+    let begun = at.observation.unverified.iter().chain(failed).cloned();
     Ok(actions.iter().map(Action::key).chain(begun).collect())
 }
 

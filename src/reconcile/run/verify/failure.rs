@@ -173,7 +173,7 @@ fn verdicts(
             .iter()
             .filter(|it| it.makes())
             .map(Action::key)
-            .chain(observation.unproven.clone());
+            .chain(observation.unverified.clone());
         created.extend(made.filter(|key| record.service(key).is_none()).map(|key| (key, true)));
     }
     // A finished one-shot may have migrated data, which speaks against a rollback. That is no
@@ -208,7 +208,7 @@ fn verdicts(
         verified: applied.verified.clone(),
         acted_on: applied.tried.iter().map(Action::key).collect(),
         // Those with new containers that no run has accepted yet.
-        unproven: observation.unproven.clone(),
+        unverified: observation.unverified.clone(),
         completed: select(&|key| may_migrate && observation.is_completed(key)),
         migrations: select(&|key| {
             may_migrate
@@ -333,7 +333,7 @@ pub fn of_old_version(plan: &Plan, record: &Record, applied: &Applied) -> Option
     failed.retain(|key, problem| {
         // This run or an interrupted one has created its containers.
         let was_made = applied.action(key).is_some_and(Action::makes)
-            || plan.observation.unproven.contains(key);
+            || plan.observation.unverified.contains(key);
         // A restore is under way (it has `removed` containers), and has taken this one down.
         let has_other_data = !record.data.removed.is_empty() && record.data.stopped.contains(key);
         (was_made && plan.target.restores(key) || has_other_data)

@@ -54,7 +54,7 @@ impl DaemonCheck {
             return Ok(());
         };
         let is_new = applied.action(&key).is_some_and(|action| action.makes())
-            || plan.observation.unproven.contains(&key);
+            || plan.observation.unverified.contains(&key);
         let is_up = matches!(applied.verdicts.get(&key), Some(Verdict::Good | Verdict::Starting));
         if !is_new || !is_up || plan.target.undoes_failure(&key) {
             return Ok(());

@@ -293,13 +293,13 @@ fn changes_to_check(
     let has_sites = scope.service.host_settings.verifies_sites() || record.pending.sites.is_some();
     let has_url_or_sites = scope.service.health.local_url.is_some() || has_sites;
     // A service that is being taken down is not expected to answer.
-    if !has_url_or_sites || scope.service.is_leaving() {
+    if !has_url_or_sites || scope.service.has_left_git() {
         return BTreeSet::new();
     }
     // A change is whatever has created containers, deployed a part of the target or undone a failed
     // change, also in an earlier run that did not verify it.
     let comparison = Comparison::new(plan, record);
-    let mut changed = plan.observation.unproven.clone();
+    let mut changed = plan.observation.unverified.clone();
     for action in &applied.tried {
         if action.makes() || comparison.is_change(action) || plan.undoes(action) {
             changed.insert(action.key());

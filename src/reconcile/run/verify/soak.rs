@@ -51,7 +51,7 @@ impl Soak {
                     && !other.belongs_to(&key)
                     && applied.is_good(&other.key())
             });
-            let is_unverified_change = plan.observation.unproven.contains(&key);
+            let is_unverified_change = plan.observation.unverified.contains(&key);
             if problem.cause == Cause::Restarting && has_later_neighbour && is_unverified_change {
                 let subject = subject(scope, plan, applied, &key);
                 let is_one_shot = subject.lifetime == Lifetime::OneShot;
@@ -160,8 +160,8 @@ fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
     // that only `restarts` to rejoin the namespaces of another is not.
     let started =
         applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
-    // `unproven` adds the changes that no run has verified yet, such as those of a killed run.
-    let all = started.map(Action::key).chain(plan.observation.unproven.iter().cloned());
+    // The changes that no run has verified yet count too, such as those of a killed run.
+    let all = started.map(Action::key).chain(plan.observation.unverified.iter().cloned());
     all.filter(|key| applied.is_good(key) && !plan.observation.is_completed(key)).collect()
 }
 

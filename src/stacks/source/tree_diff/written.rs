@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{Differences, Known, TreeDiff};
+use super::{CacheState, Differences, TreeDiff};
 use crate::config::Service;
 use crate::config::default_files::ENV;
 use crate::decide::plan::Danger;
@@ -82,8 +82,8 @@ impl TreeDiff<'_> {
             None => now.contains(&change.path) && !before.contains(&change.path),
         };
         let is_outdated = match &self.memory.borrow().known {
-            Known::Sorted(known) => known.all().any(may_change_status),
-            Known::Listed(_) | Known::Nothing | Known::Failed => false,
+            CacheState::WrittenApart(known) => known.all().any(may_change_status),
+            CacheState::Listed(_) | CacheState::Nothing | CacheState::Failed => false,
         };
         if is_outdated {
             self.forget();
@@ -108,7 +108,7 @@ impl TreeDiff<'_> {
         // `is_touched`: the file is not as git last saw it. `is_possible`: it is a tracked regular
         // file whose content is not the target's.
         let is_edited = |it: &Move| it.is_touched && written::is_possible(self.git, it);
-        let changes = self.get_or_none().moves;
+        let changes = self.get_or_empty().moves;
         changes.iter().any(|change| !writable.contains(&change.path) && is_edited(change))
     }
 
@@ -128,7 +128,7 @@ impl TreeDiff<'_> {
 
     /// The conflicts in the files that a service uses, whether or not it has accepted them.
     pub fn conflicts(&self, service: &str) -> Vec<Conflict> {
-        let changes = self.get_or_none().moves;
+        let changes = self.get_or_empty().moves;
         let own = changes.iter().filter(|it| self.ownership().uses(service, &it.path));
         let contested = own.filter(|change| change.written == Some(Written::Contested));
         contested.filter(|it| !self.git_wins(service, &it.path)).map(Conflict::of).collect()
@@ -146,7 +146,12 @@ impl TreeDiff<'_> {
     /// When git fails.
     pub fn compare_with(&self, commit: &Commit) -> Result<Vec<Move>, Problem> {
         let listed = Arc::new(git::worktree::differences::list(self.git, commit)?);
-        Ok(self.sort(commit, listed)?.all().filter(|it| it.changes_file()).cloned().collect())
+        Ok(self
+            .set_written_apart(commit, listed)?
+            .all()
+            .filter(|it| it.changes_file())
+            .cloned()
+            .collect())
     }
 
     /// Drops the cached comparison, because the writers of a file have stopped, or renew has written it.
@@ -173,12 +178,17 @@ impl TreeDiff<'_> {
     /// # Errors
     /// When git fails.
     pub fn differences_from(&self, commit: &Commit) -> Result<Arc<Vec<Move>>, Problem> {
-        Ok(self.sort(commit, Arc::new(git::worktree::differences::list(self.git, commit)?))?.moves)
+        Ok(self
+            .set_written_apart(
+                commit,
+                Arc::new(git::worktree::differences::list(self.git, commit)?),
+            )?
+            .moves)
     }
 
     /// Lists the written files that the target removes.
     pub fn removed_data(&self) -> RemovedData {
-        let kept = self.get_or_none().kept;
+        let kept = self.get_or_empty().kept;
         let removed = kept.iter().filter(|change| change.written == Some(Written::Removed));
         removed.filter_map(|it| Some((it.path.clone(), it.last_put.clone()?.oid))).collect()
     }
@@ -193,14 +203,18 @@ impl TreeDiff<'_> {
 
     /// The written files whose state (kept, contested or removed) passes the test `is_wanted`.
     fn written_where(&self, is_wanted: impl Fn(Written) -> bool) -> BTreeSet<String> {
-        let differences = self.get_or_none();
+        let differences = self.get_or_empty();
         let found = differences.all().filter(|it| it.written.is_some_and(&is_wanted));
         found.map(|change| change.path.clone()).collect()
     }
 
     /// Splits the paths that differ from a `commit` into those that are to move and the written
     /// files that stay. Contested files are marked, and remain among the moves.
-    pub fn sort(&self, commit: &Commit, listed: Arc<Vec<Move>>) -> Result<Differences, Problem> {
+    pub fn set_written_apart(
+        &self,
+        commit: &Commit,
+        listed: Arc<Vec<Move>>,
+    ) -> Result<Differences, Problem> {
         let mut found = self.written_among(commit, &listed)?;
         found.extend(self.returning(&listed));
         if found.is_empty() {
@@ -240,7 +254,7 @@ impl TreeDiff<'_> {
     /// The paths that are to be checked out, with the consents of one service applied. Returns no
     /// paths if git fails.
     pub fn moves_for(&self, service: &str) -> Arc<Vec<Move>> {
-        self.with_consents(service, self.get_or_none().moves)
+        self.with_consents(service, self.get_or_empty().moves)
     }
 
     /// Returns true if a container may have written one of these files since they were compared.

@@ -64,8 +64,9 @@ fn go_back(
     let changes = list().or_else(|_| repository.lock().and_then(|_lock| list()))?;
     // Read the list anew: a later pass may have untracked more files while this run waited.
     let formerly_tracked = FormerlyTracked::stored(tree.state);
-    let Differences { moves, kept } =
-        tree.diff().sort(&target, Arc::new(formerly_tracked.adjust(tree.git, changes)))?;
+    let Differences { moves, kept } = tree
+        .diff()
+        .set_written_apart(&target, Arc::new(formerly_tracked.protect(tree.git, changes)))?;
     let is_due = |it: &Move| it.written == Some(also) && overlaps(paths, &it.path);
     let (due, kept): (Vec<Move>, Vec<Move>) = kept.iter().cloned().partition(is_due);
     let changes = tree.diff().with_consents(name, Arc::new([&moves[..], &due].concat()));

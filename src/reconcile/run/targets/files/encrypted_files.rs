@@ -10,7 +10,7 @@ use std::path::Path;
 use crate::decide::plan::{Desired, SealedSecret, ServiceKey};
 use crate::decide::waves::reachable;
 use crate::docker::engine::Container;
-use crate::problem::foreign::decrypt::sops_ending;
+use crate::problem::foreign::decrypt::extension_if_sops;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::resolve::export::PROGRAM;
@@ -73,7 +73,7 @@ pub(in crate::reconcile::run::targets) fn enter(
 /// `PROGRAM`, which git does not know.
 fn is_encrypted(scope: RunScope<'_>, object_id: &str) -> bool {
     let content = scope.cx.git.content_of(object_id.trim_end_matches(PROGRAM));
-    content.is_ok_and(|content| sops_ending(&String::from_utf8_lossy(&content)).is_some())
+    content.is_ok_and(|content| extension_if_sops(&String::from_utf8_lossy(&content)).is_some())
 }
 
 /// Warns of the ciphertext that containers get or have, except for the new secrets that `enter` has

@@ -30,7 +30,7 @@ use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::is_changing;
 use crate::reconcile::run::sites::others::{self, OthersInGit};
 use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, rests};
+use crate::reconcile::sites::proxies::{Proxies, is_at_rest};
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, Login, SitesBefore};
 use crate::state::runs::running_change::RunningChange;
@@ -86,7 +86,7 @@ impl Excuses<'_> {
     /// Returns true if a compose service that may serve a site has worked before the change, and
     /// somebody has stopped it since.
     fn lacks_a_server(&self, named: &StackSite, answered: &AnsweredSite) -> bool {
-        let has_stopped = |it: &Container| rests(it) && answered.containers.contains(&it.id.0);
+        let has_stopped = |it: &Container| is_at_rest(it) && answered.containers.contains(&it.id.0);
         self.proxies
             .servers_of(named)
             .any(|it| has_stopped(it) && !self.changed.contains(&it.key()))

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use crate::clients::Clients;
 use crate::config::{Heal, Mode, Service};
-use crate::docker::engine::State;
+use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
-use crate::reconcile::observe::condition::{suspended_by, was_stopped};
+use crate::reconcile::observe::condition::{suspended_by, was_stopped_on_purpose};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::reconcile::preflight::vanished;
 use crate::state::{Record, StateDir, pause};
@@ -26,37 +26,25 @@ pub fn start_stopped(
     service: &Service,
 ) -> Result<(), Problem> {
     let (engine, record_text) = (clients.engine()?, state.record_text(service.name.as_str())?);
-    let parsed_record = state.record(service.name.as_str());
-    let completed: Vec<_> = parsed_record
-        .iter()
-        .flat_map(Record::services)
-        .filter(|it| it.1.completed)
-        .map(|it| it.0)
-        .collect();
+    let record = state.record(service.name.as_str()).ok();
     for container in engine.all_compose_containers()? {
         let policy = service.for_compose_service(&container.compose_service);
-        // An exited container is started if all of this holds:
-        //
-        // - renew may heal it, it is no orphan that renew has stopped, and the record has its id.
-        // - It is not a one-shot that is done, by the record or by its exit and settings.
-        // - `heal` covers every stop, or the container is known not to have been stopped on
-        //   purpose.
-        // - No other tool keeps it stopped, and no source of its mounts has vanished.
-        if container.state == State::Exited
-            && policy.mode == Mode::Apply
-            && policy.planner.heal != Heal::Nothing
-            && !is_stopped_orphan(state, &container)
-            && record_text.contains(container.id.as_str())
-            && let Some(stopped) = engine.inspect(&container.id)?
-            && !completed.contains(&container.key())
-            && (!stopped.has_succeeded()
-                || stopped.healthcheck.is_some()
-                || stopped.is_due_for_restart())
-            && (policy.planner.heal == Heal::All
-                || parsed_record
-                    .as_ref()
-                    .is_ok_and(|it| was_stopped(clients, &stopped, &it.stopped) == Ok(false)))
-            && suspended_by(clients, &stopped, &BTreeMap::new())?.is_none()
+        let may_heal = policy.mode == Mode::Apply && policy.planner.heal != Heal::Nothing;
+        if container.state != State::Exited
+            || !may_heal
+            || is_stopped_orphan(state, &container)
+            || !record_text.contains(container.id.as_str())
+        {
+            continue;
+        }
+        let Some(details) = engine.inspect(&container.id)? else { continue };
+        let is_known_crash = |record: &Record| {
+            was_stopped_on_purpose(clients, &details, &record.stopped) == Ok(false)
+        };
+        let no_recorded_stops = BTreeMap::new();
+        if !is_finished_one_shot(&container, &details, record.as_ref())
+            && (policy.planner.heal == Heal::All || record.as_ref().is_some_and(is_known_crash))
+            && suspended_by(clients, &details, &no_recorded_stops)?.is_none()
             && vanished::of_container(engine, &container)?.is_empty()
         {
             log::info!("{}: start {} (stopped)", service.name, container.compose_service);
@@ -66,12 +54,25 @@ pub fn start_stopped(
     Ok(())
 }
 
+/// Goes by the record, or else by the container's exit and settings.
+fn is_finished_one_shot(
+    container: &Container,
+    details: &Inspected,
+    record: Option<&Record>,
+) -> bool {
+    let recorded = record.and_then(|record| record.service(&container.key()));
+    recorded.is_some_and(|it| it.completed)
+        || (details.has_succeeded()
+            && details.healthcheck.is_none()
+            && !details.is_due_for_restart())
+}
+
 /// Starts the stopped containers of the `services` when a failure of git has kept their runs from
 /// beginning. A service is left alone if its folder has left git, if it is paused, or if it is in
 /// the middle of a change, a snapshot or a restore.
-pub fn without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
+pub fn start_stopped_without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
     for service in
-        services.iter().filter(|it| !it.is_leaving() && state.has_record(it.name.as_str()))
+        services.iter().filter(|it| !it.has_left_git() && state.has_record(it.name.as_str()))
     {
         let name = service.name.as_str();
         if let Ok(_lock) = state.check().and_then(|()| state.lock(name))
