@@ -135,8 +135,8 @@ fn change_by_hand(action: &Action, by_hand: Option<&String>) -> String {
         // The action only verifies what somebody has started.
         _ if action.gist == Gist::StartedByHand => format!("somebody had changed {name} by hand"),
         Some((by_hand, in_git)) if !is_same_name(by_hand, in_git) => format!(
-            "renew replaced the {by_hand} that somebody had started as {name} with git's {in_git}; \
-             to keep {by_hand}, push it"
+            "somebody had started {by_hand} as {name}, and renew put git's {in_git} back; to keep \
+             {by_hand}, push it"
         ),
         _ => format!(
             "somebody had changed {name} by hand, and renew put git's version back; to keep such a \

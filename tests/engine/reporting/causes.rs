@@ -101,7 +101,7 @@ fn the_output_of_a_failed_container_is_kept_and_the_cause_of_a_change_is_named()
     sandbox.write("by-hand.yaml", &by_hand);
     let by_hand = sandbox.root().join("by-hand.yaml").display().to_string();
     sandbox.compose(["-f", "compose.yaml", "-f", &by_hand, "up", "-d"]);
-    says("another version by hand", &sandbox.fill("renew replaced the IMAGES/web:0 that"));
+    says("another version by hand", &sandbox.fill("somebody had started IMAGES/web:0 as web"));
     std::fs::write(sandbox.host.join(".env"), "LEVEL=2\n").expect("a file");
     says("a file beside git", ".env changed on this host");
     sandbox.docker(["kill", &sandbox.ids()["web"][0]]);

@@ -10,12 +10,17 @@ fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
     host.sandbox.renew(["doctor"]).shows(&["shop.test answers through", "status 200"]);
     let wrong = with(&app("shop", 200), &format!("/labels/{}", port_label("shop")), "81");
     // Without a restart policy an app looks like a job, and has its site all the same.
-    let wrong = with(&wrong, "/restart", "no");
+    let mut wrong = with(&wrong, "/restart", "no");
+    for n in 0..4 {
+        let header = format!("traefik.http.middlewares.SANDBOX.headers.customrequestheaders.A{n}");
+        wrong["labels"][header] = "a secret".into();
+    }
     host.write("shop", &wrong, &with_wrong_labels());
     host.push();
     host.sandbox.renew(["plan"]).shows(&["must answer after the change", "shop.test"]);
     let message = host.is_undone("shop");
-    let label = host.sandbox.fill(&format!("with a change of the label {};", port_label("shop")));
+    let label = format!("with a change of the labels {}, ", port_label("shop"));
+    assert!(!message.contains("a secret"), "{message}");
     for part in ["shop.test answered before the change (status 200)", &label, "sites: false"] {
         assert!(message.contains(part), "{message}");
     }

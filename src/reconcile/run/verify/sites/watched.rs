@@ -120,8 +120,11 @@ impl Watched {
             }
             (_, Source::List | Source::Label) => String::new(),
         };
-        // The values are left out, since one may be a password.
-        let labels = match &Vec::from_iter(self.changed_labels.iter().cloned())[..] {
+        // The values are left out, since one may be a password. A long list is cut, so the many
+        // options of middlewares come last.
+        let mut names = Vec::from_iter(self.changed_labels.iter().cloned());
+        names.sort_by_key(|name| name.contains(".middlewares."));
+        let labels = match &names[..] {
             [] => String::new(),
             [only] => format!(", with a change of the label {only}"),
             several => format!(", with a change of the labels {}", join_first(several, ", ")),
