@@ -9,7 +9,7 @@ use super::process::renew_job;
 use crate::config::{self, ConfigFile};
 use crate::problem::{Cause, Problem};
 use crate::secrets::hide;
-use crate::sys::exec::helper::OWN_EXECUTABLE;
+use crate::sys::exec::helper::OURSELVES;
 use crate::sys::exec::{Exec, ExecError, Exit, Job};
 use crate::text::sanitize::one_line;
 
@@ -33,7 +33,7 @@ pub fn find_fault(
         return Err(Problem::setup(Cause::Config, message, "`renew validate` says what is wrong"));
     }
     // `validate` also fails for a missing compose file, whichever version is asked.
-    let is_new = ask(&validate(Path::new(OWN_EXECUTABLE)), exec)?.is_ok();
+    let is_new = ask(&validate(Path::new(OURSELVES)), exec)?.is_ok();
     Ok(is_new.then(|| format!("it rejects the configuration: {why}")))
 }
 

@@ -55,8 +55,7 @@ impl CloneLock {
     pub fn take(
         dir: &Path,
         patience: Duration,
-        clock: &dyn Clock,
-        cancel: &Cancel,
+        (clock, cancel): (&dyn Clock, &Cancel),
     ) -> Result<CloneLock, Problem> {
         let exists = dir.exists();
         let identity = if exists { owner_of(dir)?.0 } else { None };

@@ -44,8 +44,7 @@ pub fn save_head(
     state: &StateDir,
     _repository: &Lock,
     first_head: &str,
-    commit: &str,
-    tree: &str,
+    (commit, tree): (&str, &str),
 ) -> Result<(), Problem> {
     let path = state.root().join(FIRST_HEAD);
     if !path.exists() {
