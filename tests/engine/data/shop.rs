@@ -6,7 +6,7 @@ use std::fs;
 use std::net::SocketAddrV4;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -88,6 +88,27 @@ fn order(address: SocketAddrV4) -> Option<String> {
     static NUMBER: AtomicUsize = AtomicUsize::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
     get(address, &format!("/cgi-bin/till?{number}")).filter(|row| row.contains(','))
+}
+
+/// Orders until the sender of `done` is dropped, and returns the confirmed rows.
+///
+/// An order that meets a stopped container may hang for seconds, so the next one does not wait for it. Otherwise the
+/// first call to the restarted container could fall into its stop for a restore, which is a limit of snapshots.
+fn keep_ordering(address: SocketAddrV4, done: &Receiver<()>) -> Rows {
+    const PAUSE: Duration = Duration::from_millis(200);
+    const PATIENCE: Duration = Duration::from_millis(500);
+    std::thread::scope(|threads| {
+        let mut orders = Vec::new();
+        while done.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+            let (ordering, ended) = channel::<()>();
+            orders.push(threads.spawn(move || {
+                let _ordering = ordering;
+                order(address)
+            }));
+            let _ = ended.recv_timeout(PATIENCE);
+        }
+        orders.into_iter().filter_map(|order| order.join().expect("an order")).collect()
+    })
 }
 
 impl Shop {
@@ -179,12 +200,7 @@ impl Shop {
         std::thread::scope(|threads| {
             // Dropped by a panic too, which ends the customer.
             let (working, done) = channel::<()>();
-            let customer = threads.spawn(move || {
-                let goes_on = |_: &_| {
-                    done.recv_timeout(Duration::from_millis(200)) == Err(RecvTimeoutError::Timeout)
-                };
-                (0..).take_while(goes_on).filter_map(|_: u32| order(address)).collect::<Rows>()
-            });
+            let customer = threads.spawn(move || keep_ordering(address, &done));
             let result = work();
             drop(working);
             self.ledger.borrow_mut().extend(customer.join().expect("a customer"));
