@@ -35,7 +35,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub fn measure(table: &mut Table) {
     let Some(sandbox) = memory::sandbox() else { return };
-    compare(table, &sandbox, (BY_HAND, 1.1), &|version, address| {
+    compare(table, &sandbox, BY_HAND, 1.1, &|version, address| {
         sandbox.publish(&format!("web:{version}"));
         let text = STACK.replace("VERSION", version).replace("ADDRESS", address);
         sandbox.commit(&[("compose.yaml", &text)], "Another version");
@@ -46,7 +46,7 @@ pub fn measure_build(table: &mut Table) {
     let Some(sandbox) = memory::sandbox() else { return };
     sandbox.publish("base:1");
     sandbox.amend_config(|config| config["defaults"]["build"] = true.into());
-    compare(table, &sandbox, (BUILT_BY_HAND, 1.2), &|version, address| {
+    compare(table, &sandbox, BUILT_BY_HAND, 1.2, &|version, address| {
         let stack = BUILT_STACK.replace("ADDRESS", address);
         let files =
             [("compose.yaml", &*stack), ("web/Dockerfile", DOCKERFILE), ("web/page", version)];
@@ -58,7 +58,8 @@ pub fn measure_build(table: &mut Table) {
 fn compare(
     table: &mut Table,
     sandbox: &Sandbox,
-    (command, budget): (&str, f64),
+    command: &str,
+    budget: f64,
     push: &dyn Fn(&str, &str),
 ) {
     let address = SocketAddr::from(free_address());
