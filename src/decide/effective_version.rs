@@ -24,11 +24,11 @@ pub(crate) use why::{SharedFile, Unusable, Why};
 /// The version of one compose service. Of two, the one that is listed first prevails.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EffectiveVersion {
-    /// That of the release. Any other container is replaced.
+    /// The version of the release. Any other container is replaced.
     GoesBack(Why),
-    /// That of the release, from which it is healed. Running containers are left as they are.
+    /// The version of the release, from which it is healed. Running containers are left as they are.
     Stays(Why),
-    /// That of the release, although the plan asks for git's.
+    /// The version of the release, although the plan asks for git's.
     Blocked(Why),
     /// Git's definition and files, on the image that it has.
     KeepsImage(Why),
@@ -50,10 +50,9 @@ pub(crate) struct Facts<'a> {
 /// The answer for all compose services of a service.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Decision {
-    /// The wait of every change.
-    of_all: Option<EffectiveVersion>,
-    /// What each reason would have in effect by itself.
-    reasons: BTreeMap<ServiceKey, BTreeSet<EffectiveVersion>>,
+    service_wide_wait: Option<EffectiveVersion>,
+    /// One for each reason.
+    candidates: BTreeMap<ServiceKey, BTreeSet<EffectiveVersion>>,
     /// The compose services that are not settled, and get nothing of git's version.
     pub on_release: Keys,
     /// The compose services that lack a part of git's version.
@@ -66,13 +65,13 @@ pub(crate) struct Decision {
 
 /// Weighs the facts.
 pub(crate) fn decide(facts: &Facts<'_>) -> Decision {
-    let of_all = facts.waits.of_all().cloned().map(EffectiveVersion::Stays);
-    let mut decision = Decision { of_all, ..Decision::default() };
+    let service_wide_wait = facts.waits.of_all().cloned().map(EffectiveVersion::Stays);
+    let mut decision = Decision { service_wide_wait, ..Decision::default() };
     for (waiter, why) in facts.waits.iter() {
         match waiter {
             Waiter::ComposeService(key) => decision.add(key, effect_of(why)),
             // No change may be tried beside the failed image now, so the quarantine holds in full.
-            Waiter::ImageOf(key) if why.is_failure() && decision.of_all.is_some() => {
+            Waiter::ImageOf(key) if why.is_failure() && decision.service_wide_wait.is_some() => {
                 decision.add(key, effect_of(why));
             }
             Waiter::ImageOf(key) => decision.add(key, EffectiveVersion::KeepsImage(why.clone())),
@@ -102,10 +101,13 @@ impl Decision {
 
     /// The version that is in effect for a compose service.
     pub fn of(&self, key: &ServiceKey) -> &EffectiveVersion {
-        let own =
-            self.reasons.get(key).and_then(BTreeSet::first).unwrap_or(&EffectiveVersion::Follows);
-        match &self.of_all {
-            Some(of_all) if own.wait().is_none() => of_all,
+        let own = self
+            .candidates
+            .get(key)
+            .and_then(BTreeSet::first)
+            .unwrap_or(&EffectiveVersion::Follows);
+        match &self.service_wide_wait {
+            Some(service_wide_wait) if own.wait().is_none() => service_wide_wait,
             _ => own,
         }
     }
@@ -117,19 +119,19 @@ impl Decision {
 
     /// The compose services that go back to the release, or are kept there.
     pub fn going_back(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.reasons.keys().filter(|key| matches!(self.of(key), EffectiveVersion::GoesBack(_)))
+        self.candidates.keys().filter(|key| matches!(self.of(key), EffectiveVersion::GoesBack(_)))
     }
 
     /// The compose services that stay on the release until a person approves a change.
     pub fn awaiting_approval(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.reasons
+        self.candidates
             .keys()
             .filter(|key| matches!(self.of(key), EffectiveVersion::Stays(Why::Approval(_))))
     }
 
     /// The compose services from which a new image is withheld that may be on this host.
     pub fn deferred_images(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
-        self.all_reasons().filter_map(|(key, effective)| match effective {
+        self.all_candidates().filter_map(|(key, effective)| match effective {
             EffectiveVersion::KeepsImage(why) if !matches!(why, Why::Age | Why::Pull) => {
                 Some((key, why))
             }
@@ -139,7 +141,7 @@ impl Decision {
 
     /// The compose services whose target or image has failed, alone or with another.
     pub fn failures(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
-        self.all_reasons().filter_map(|(key, effective)| {
+        self.all_candidates().filter_map(|(key, effective)| {
             let why = effective.why().filter(|why| why.is_failure())?;
             let is_overruled =
                 matches!(self.of(key), EffectiveVersion::GoesBack(first) if first != why);
@@ -150,7 +152,8 @@ impl Decision {
     /// Returns true if the wait is about the whole service, and so about its inactive profiles too.
     pub fn holds_everything(&self) -> bool {
         let is_held = |why: &Why| matches!(why, Why::Hold(_) | Why::Order(_));
-        self.of_all.is_some() || self.all_reasons().any(|(_, it)| it.why().is_some_and(is_held))
+        self.service_wide_wait.is_some()
+            || self.all_candidates().any(|(_, it)| it.why().is_some_and(is_held))
     }
 
     /// Returns true if a change or an image waits, other than for its age.
@@ -160,22 +163,23 @@ impl Decision {
 
     /// The compose services that are planned from their release, in the planner's terms.
     pub fn for_planner(&self) -> Waits {
-        let all = self.of_all.as_ref().and_then(EffectiveVersion::wait).map(Why::for_planner);
+        let all =
+            self.service_wide_wait.as_ref().and_then(EffectiveVersion::wait).map(Why::for_planner);
         let mut by_service = BTreeMap::new();
-        for (key, reasons) in &self.reasons {
-            if let Some(why) = reasons.first().and_then(EffectiveVersion::wait) {
+        for (key, candidates) in &self.candidates {
+            if let Some(why) = candidates.first().and_then(EffectiveVersion::wait) {
                 by_service.insert(key.clone(), why.for_planner());
             }
         }
         Waits { all, by_service }
     }
 
-    fn all_reasons(&self) -> impl Iterator<Item = (&ServiceKey, &EffectiveVersion)> {
-        self.reasons.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)))
+    fn all_candidates(&self) -> impl Iterator<Item = (&ServiceKey, &EffectiveVersion)> {
+        self.candidates.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)))
     }
 
     fn add(&mut self, key: &ServiceKey, effective: EffectiveVersion) {
-        self.reasons.entry(key.clone()).or_default().insert(effective);
+        self.candidates.entry(key.clone()).or_default().insert(effective);
     }
 
     fn add_remaining(&mut self, action: &Action, facts: &Facts<'_>) {
@@ -184,7 +188,7 @@ impl Decision {
             self.add(&key, EffectiveVersion::Blocked(why));
         } else if action.is_idle() {
             if self
-                .reasons
+                .candidates
                 .get(&key)
                 .is_some_and(|it| it.contains(&EffectiveVersion::KeepsImage(Why::Age)))
             {

@@ -16,19 +16,18 @@ pub(crate) fn excludes(rules: &str, path: &str) -> bool {
 }
 
 fn begins_with(path: &[&str], pattern: &[&str]) -> bool {
-    // The numbers of names that the pattern so far can stand for.
-    let mut ends = vec![0];
+    let mut matched_lengths = vec![0];
     for part in pattern {
-        ends = match (*part, ends.first()) {
+        matched_lengths = match (*part, matched_lengths.first()) {
             ("**", Some(least)) => (*least..=path.len()).collect(),
-            _ => ends
+            _ => matched_lengths
                 .iter()
                 .filter(|at| path.get(**at).is_some_and(|it| wildcard(part, it)))
                 .map(|at| at + 1)
                 .collect(),
         };
     }
-    !ends.is_empty()
+    !matched_lengths.is_empty()
 }
 
 #[cfg(test)]

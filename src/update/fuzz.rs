@@ -15,13 +15,13 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
     read: update_answer,
 }];
 
-/// The key that signed the example in the corpus, over another file.
-const KEY: &str = "RWSuV3fkQS5MDg/8JBcLrC4vuLKplATSkP+z+hoorXK8R0XaahMpCM/0";
+/// It has signed the example in the corpus, over another file.
+const CORPUS_PUBLIC_KEY: &str = "RWSuV3fkQS5MDg/8JBcLrC4vuLKplATSkP+z+hoorXK8R0XaahMpCM/0";
 
 /// Reads the input as a signature, a redirect, a tag and a manifest.
 fn update_answer(input: &[u8]) -> Option<u64> {
     let download = Download { binary: b"forged".to_vec(), signature: input.to_vec() };
-    let keys = [PublicKey::from_base64(KEY).unwrap()];
+    let keys = [PublicKey::from_base64(CORPUS_PUBLIC_KEY).unwrap()];
     let why = download.verify(&keys, &Version::new(1, 2, 3)).unwrap_err();
     let text = text(input);
     let next = redirect("https://example.org/a/b", &text);

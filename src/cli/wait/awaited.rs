@@ -27,14 +27,14 @@ const ID_CHARS: RangeInclusive<usize> = 4..=64;
 const GIT_DEADLINE: Duration = Duration::from_secs(30);
 
 pub struct AwaitedCommit {
-    /// `None` until the remote was asked for its head.
+    /// `None` until the first search, if the user has named no commit.
     id: Option<String>,
     searched_head: Option<String>,
     is_in_searched_head: bool,
 }
 
 impl AwaitedCommit {
-    /// The commit with this `id`, or else the head of the remote branch.
+    /// The commit with this `id`, or else the one that the next run will want.
     pub fn named(id: Option<String>) -> Usage<AwaitedCommit> {
         let id = id.map(|id| id.trim().to_ascii_lowercase());
         let is_id = |id: &String| {

@@ -11,8 +11,8 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::path::normal;
 use crate::text::yaml::Yaml;
 
-/// Words in the names of files that a stack's folder has for compose or for people, and not for a container.
-const NOT_FOR_MOUNTS: &[&str] = &["compose", "env", "md"];
+/// Such files are there for compose or for people, and not for a container.
+const UNMOUNTED_FILE_WORDS: &[&str] = &["compose", "env", "md"];
 
 /// The compose files of a stack, and those that they include, directly or not.
 pub fn documents(tree: &Tree, service: &DraftService) -> Vec<Yaml> {
@@ -50,7 +50,7 @@ pub fn examine(tree: &Tree, service: &DraftService) -> Option<String> {
         // name finds the folder of a stack by chance, so it needs more evidence.
         if path.iter().count() == 1 && !tree.default_files(path).is_empty() {
             return !mounts_own_files
-                && below.any(|it| !is_hidden(it) && !is_called(it, NOT_FOR_MOUNTS));
+                && below.any(|it| !is_hidden(it) && !is_called(it, UNMOUNTED_FILE_WORDS));
         }
         below.next().is_some()
     })?;

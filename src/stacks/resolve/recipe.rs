@@ -68,7 +68,6 @@ pub fn in_commit(git: &Git<'_>, export: &Export, path: &Path) -> Option<(String,
 }
 
 /// A recipe in the making. Each input of the build is a named "part" with a hash or an object id.
-/// `unfollowed` describes, for the user, the inputs whose changes renew cannot notice.
 struct Draft<'a> {
     git: &'a Git<'a>,
     export: &'a Export,

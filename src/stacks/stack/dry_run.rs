@@ -35,8 +35,7 @@ use claims::Claims;
 use copy::CloneCopy;
 use reading::{Reading, Rejection};
 
-/// The beginning of the warning that names the stand-ins of a stack.
-const STAND_INS: &str = "checked with stand-ins for ";
+const STAND_INS_PREFIX: &str = "checked with stand-ins for ";
 
 /// The check of one clone.
 pub(crate) struct DryRun<'a> {
@@ -60,31 +59,30 @@ pub(crate) struct Findings {
     claims: Claims,
 }
 
-/// A stack as far as compose has resolved it.
-struct Tried<'a> {
+struct CheckedStack<'a> {
     reading: Reading<'a>,
     /// The model. If compose has rejected the stack, this has only the `x-renew` block.
     model: Value,
-    /// The files and lines at which `x-renew` is written.
-    places: Option<SettingsPlaces>,
-    /// The names of its compose services in all profiles, if compose could list them.
-    names: Option<BTreeSet<String>>,
+    settings_places: Option<SettingsPlaces>,
+    /// `None` if compose could not list them.
+    services_of_all_profiles: Option<BTreeSet<String>>,
 }
 
 impl<'a> DryRun<'a> {
     /// Removes the `warnings` that only name stand-ins, and returns one line that sums them up. No
     /// change to a clone could ever clear these warnings.
     pub fn take_stand_ins(warnings: &mut Vec<Diagnostic>) -> Option<String> {
-        let taken = Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS)));
-        let names = taken.iter().flat_map(|it| it.message[STAND_INS.len()..].split(", "));
+        let taken =
+            Vec::from_iter(warnings.extract_if(.., |it| it.message.starts_with(STAND_INS_PREFIX)));
+        let names = taken.iter().flat_map(|it| it.message[STAND_INS_PREFIX.len()..].split(", "));
         let names = Vec::from_iter(BTreeSet::from_iter(names)).join(", ");
-        (!taken.is_empty()).then(|| format!("{STAND_INS}what a host has to supply: {names}"))
+        (!taken.is_empty()).then(|| format!("{STAND_INS_PREFIX}what a host has to supply: {names}"))
     }
 
     /// Checks the stacks of a service and their `x-renew`. Returns their compose projects.
     pub fn check(&mut self, service: &Service) -> Vec<String> {
-        // The findings from these positions on belong to this service.
-        let (n_errors, n_warnings) = (self.found.errors.len(), self.found.warnings.len());
+        let first_new_error = self.found.errors.len();
+        let first_new_warning = self.found.warnings.len();
         let stacks = Vec::from_iter(service.stacks.iter().map(|it| self.check_stack(service, it)));
         // Check `x-renew` as a run would. A clone has no record of a deployment, so the check gets
         // an empty one.
@@ -92,8 +90,8 @@ impl<'a> DryRun<'a> {
             model: &it.model,
             file: it.reading.main(),
             folder: self.here.join(it.reading.main()).with_file_name(""),
-            places: it.places.as_ref(),
-            names: it.names.as_ref(),
+            places: it.settings_places.as_ref(),
+            names: it.services_of_all_profiles.as_ref(),
         }));
         let settings = DeclaredSettings::read(service, &declarations, Record::default);
         let found = &mut self.found;
@@ -110,8 +108,8 @@ impl<'a> DryRun<'a> {
             found.add(error.because(&Cause::StackSettings), doubt);
         }
         // Name the service in the new findings, and make them fit to show.
-        for finding in found.errors[n_errors..].iter_mut().chain(&mut found.warnings[n_warnings..])
-        {
+        let new_errors = found.errors[first_new_error..].iter_mut();
+        for finding in new_errors.chain(&mut found.warnings[first_new_warning..]) {
             finding.service = Some(service.name.to_string());
             stacks.iter().for_each(|it| make_public(finding, &it.reading, self.copy));
         }
@@ -142,7 +140,7 @@ impl<'a> DryRun<'a> {
 
     /// Has compose read the stack that consists of `files`, and adds the errors and warnings to
     /// `found`. Returns what the check of `x-renew` needs.
-    fn check_stack(&mut self, service: &Service, files: &[PathBuf]) -> Tried<'a> {
+    fn check_stack(&mut self, service: &Service, files: &[PathBuf]) -> CheckedStack<'a> {
         let mut reading = self.reading(service, files);
         let mut result = reading.resolve();
         let mut names = result.as_ref().ok().map(names_in);
@@ -154,8 +152,8 @@ impl<'a> DryRun<'a> {
             match (&mut result, with_all) {
                 // The profiles of a guessed service are unknown, so a host may enable those that
                 // the stack needs.
-                (Err(own), Ok(_)) if !self.guessed.is_empty() => {
-                    own.doubt = Some("it passes with all profiles".to_owned());
+                (Err(rejection), Ok(_)) if !self.guessed.is_empty() => {
+                    rejection.doubt = Some("it passes with all profiles".to_owned());
                 }
                 // Profiles may be alternatives, so a container name that two of them use is no
                 // error.
@@ -173,9 +171,9 @@ impl<'a> DryRun<'a> {
             .iter()
             .filter(|(file, _)| reading.sources.documents.iter().any(|(it, _)| it == file));
         let texts = texts.map(|(file, text)| (file.display().to_string(), text.clone()));
-        let own = &reading.scan.scope.files;
+        let own_files = &reading.scan.scope.files;
         let places =
-            settings_places::find(texts, |file| own.iter().any(|it| it == Path::new(file)));
+            settings_places::find(texts, |file| own_files.iter().any(|it| it == Path::new(file)));
         // If compose has rejected the stack, report that. Go on with a model that has only the
         // `x-renew` block, read from its file alone, so that the block is still checked.
         let model = result.unwrap_or_else(|Rejection { fault, finding, mut doubt }| {
@@ -196,8 +194,8 @@ impl<'a> DryRun<'a> {
         self.found.warnings.extend(self.made_up(&reading));
         self.found
             .read
-            .extend(reading.sources.texts.iter().map(|(file, _)| file).chain(own).cloned());
-        Tried { reading, model, places, names }
+            .extend(reading.sources.texts.iter().map(|(file, _)| file).chain(own_files).cloned());
+        CheckedStack { reading, model, settings_places: places, services_of_all_profiles: names }
     }
 
     /// Prepares to have compose read `files` in the copy, with the options of `service`.
@@ -211,15 +209,16 @@ impl<'a> DryRun<'a> {
     /// For `apps/web/compose.yaml`, it first tries the top `compose.yaml` together with that file.
     /// Then it tries the top file with every `compose.yaml` in the folders below it.
     fn passes_merged(&self, files: &[PathBuf]) -> Option<String> {
-        let own = files.first()?;
+        let main_file = files.first()?;
         for parent in self.guessed {
             let parent_files = parent.stacks.concat();
             let folder = parent_files.first()?.parent()?;
             let is_part = |it: &PathBuf| it.starts_with(folder) && it.parent() != Some(folder);
-            if !is_part(own) {
+            if !is_part(main_file) {
                 continue;
             }
-            let same_name = self.copy.files.iter().filter(|it| it.file_name() == own.file_name());
+            let same_name =
+                self.copy.files.iter().filter(|it| it.file_name() == main_file.file_name());
             for parts in [files.to_vec(), same_name.filter(|it| is_part(it)).cloned().collect()] {
                 if self.reading(parent, &[parent_files.clone(), parts].concat()).resolve().is_ok() {
                     return Some(format!("it passes as a part of {}", parent_files[0].display()));
@@ -237,7 +236,7 @@ impl<'a> DryRun<'a> {
         let mut all = Vec::from_iter(names.map(str::to_owned));
         // Leave out a file whose path contains a stand-in, since no host has it under that name.
         all.extend(BTreeSet::from_iter(files.filter(|it| !reading.stand_ins.occur_in(it))));
-        let message = format!("{STAND_INS}{}", all.join(", "));
+        let message = format!("{STAND_INS_PREFIX}{}", all.join(", "));
         let problem = ValueError::new(message, "the host has to supply or decrypt these");
         (!all.is_empty())
             .then(|| Diagnostic::of_file(reading.main(), problem).because(&Cause::UnsetVariable))
@@ -254,7 +253,7 @@ impl Findings {
     }
 }
 
-impl Tried<'_> {
+impl CheckedStack<'_> {
     /// Returns true if an `error` in `x-renew` may come from a stand-in.
     fn may_have_made_up(&self, error: &Diagnostic) -> bool {
         let mut evidence = error.message.clone();

@@ -1,5 +1,7 @@
-//! The first time that the engine started neither version of a compose service. It may start nothing at
-//! all then. If the file is lost, no moved tag waits for that.
+//! Stores when the engine first started neither the new nor the old version of a compose service.
+//!
+//! It may be unable to start any container then, so updates by a moved tag are held back. If the file is
+//! lost, they are not.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
@@ -10,10 +12,11 @@ use crate::state::storage::file::{FileFormat, StateFile};
 
 const NAME: &str = "start-outage.json";
 
-/// The cause may lie with one stack after all, and on a quiet host nothing else would ever start.
+/// The hold has to end by itself: the cause may lie with one stack after all, and on a quiet host no other
+/// start would show that the engine works.
 const HOLD_MAX: TimeDelta = TimeDelta::days(1);
 
-/// The beginning of such a time.
+/// A time in which the engine may be unable to start containers.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StartOutage {
     format: FileFormat<1>,

@@ -19,7 +19,7 @@ pub fn load(state: &StateDir, service: &str, schedule: &str) -> Option<DateTime<
     (stored.schedule == schedule).then_some(stored.anchor)
 }
 
-/// Loads the anchor, or stores `now` as the anchor. If that fails, it lasts for this process only.
+/// Loads the anchor, or stores `now` as the anchor. It returns `now` even if that cannot be stored.
 pub fn load_or_set(
     state: &StateDir,
     service: &str,

@@ -11,15 +11,15 @@ use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, open, openat, symlinkat, unlink
 
 /// Opens a folder, and nothing else. `openat2` with `RESOLVE_BENEATH` would do the same for a whole
 /// path at once; step by step it holds on every kernel and under every seccomp profile.
-const FOLDER: OFlags =
+const OPEN_FOLDER: OFlags =
     OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC).union(OFlags::RDONLY);
 
 /// A folder that is written into.
 #[derive(Debug)]
 pub struct Beneath {
     root: OwnedFd,
-    /// The folder of the last write, cached because most files lie beside the previous one.
-    last: Option<(PathBuf, OwnedFd)>,
+    /// Most files lie beside the previous one.
+    cached_parent: Option<(PathBuf, OwnedFd)>,
 }
 
 impl Beneath {
@@ -37,7 +37,7 @@ impl Beneath {
 
     /// Opens a folder that is there.
     pub(crate) fn at(path: &Path) -> io::Result<Beneath> {
-        Ok(Beneath { root: open(path, FOLDER, Mode::empty())?, last: None })
+        Ok(Beneath { root: open(path, OPEN_FOLDER, Mode::empty())?, cached_parent: None })
     }
 
     /// Makes a folder in a folder that is there.
@@ -106,15 +106,15 @@ impl Beneath {
         if above.as_os_str().is_empty() {
             return Ok((&self.root, name));
         }
-        if self.last.as_ref().is_none_or(|(last, _)| last != above) {
+        if self.cached_parent.as_ref().is_none_or(|(parent, _)| parent != above) {
             let mut folder: Option<OwnedFd> = None;
             for part in above {
                 let from = folder.as_ref().unwrap_or(&self.root);
-                folder = Some(openat(from, part, FOLDER, Mode::empty())?);
+                folder = Some(openat(from, part, OPEN_FOLDER, Mode::empty())?);
             }
-            self.last = folder.map(|folder| (above.to_path_buf(), folder));
+            self.cached_parent = folder.map(|folder| (above.to_path_buf(), folder));
         }
-        let (_, folder) = self.last.as_ref().ok_or_else(odd)?;
+        let (_, folder) = self.cached_parent.as_ref().ok_or_else(odd)?;
         Ok((folder, name))
     }
 }

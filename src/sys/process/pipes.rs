@@ -9,7 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The limit on a child's standard output. A child that writes more has failed.
 pub const STDOUT_BYTES_MAX: usize = 64 << 20;
-/// The size of the tail of standard error that is kept.
+/// At least this much of the tail of standard error is kept, and at most twice as much.
 const STDERR_BYTES_KEPT: usize = 64 << 10;
 
 /// The three pipes to a child, served without threads.
@@ -22,8 +22,7 @@ pub struct Pipes {
     pub stdout: Vec<u8>,
     /// The tail of standard error.
     pub stderr: Vec<u8>,
-    /// The number of bytes at the end of `stderr` that [`Pipes::take_news`] has not returned.
-    n_new: usize,
+    untaken_stderr_bytes: usize,
     /// Turns since there was nothing left to poll.
     idle_turns: u32,
 }
@@ -41,7 +40,7 @@ impl Pipes {
             err: child.stderr.take(),
             stdout: Vec::new(),
             stderr: Vec::new(),
-            n_new: 0,
+            untaken_stderr_bytes: 0,
             idle_turns: 0,
         };
         if let Some(to) = &pipes.to {
@@ -57,7 +56,8 @@ impl Pipes {
 
     /// The standard error since the last call.
     pub(crate) fn take_news(&mut self) -> &[u8] {
-        &self.stderr[self.stderr.len().saturating_sub(std::mem::take(&mut self.n_new))..]
+        let count = std::mem::take(&mut self.untaken_stderr_bytes);
+        &self.stderr[self.stderr.len().saturating_sub(count)..]
     }
 
     /// Closes all three pipes.
@@ -68,6 +68,7 @@ impl Pipes {
     }
 
     /// Waits at most `pause` for a pipe to become ready, then reads and writes without blocking.
+    /// Once all pipes are closed, it only sleeps briefly.
     ///
     /// # Errors
     /// `FileTooLarge` past [`STDOUT_BYTES_MAX`]; else what read(2), write(2) and poll(2) say.
@@ -99,7 +100,7 @@ impl Pipes {
                 0 => self.err = None,
                 n => {
                     self.stderr.extend_from_slice(&chunk[..n]);
-                    self.n_new += n;
+                    self.untaken_stderr_bytes += n;
                 }
             }
             if self.stderr.len() > 2 * STDERR_BYTES_KEPT {

@@ -49,11 +49,10 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     let signals = |name: &str| {
         matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))
     };
-    // The earlier release may have been deployed from another directory. Note which compose
-    // services have left that directory since, because some of their mounts may have to point there
-    // again.
-    let mut moved_over = Vec::from_iter(release.services().map(|(key, _)| key));
-    moved_over.retain(|key| record.has_moved_over(key));
+    // The earlier release may have been deployed from another directory. Some mounts of the compose
+    // services that have left it since may have to point there again.
+    let mut left_old_directory = Vec::from_iter(release.services().map(|(key, _)| key));
+    left_old_directory.retain(|key| record.has_moved_over(key));
     record.data.due.extend(order.copies.clone());
     record.settings.released = release.settings;
     // The earlier release becomes the current one. The probation, the unverified changes and the
@@ -72,7 +71,7 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
         went_back: false,
         ..std::mem::take(record)
     };
-    moved_over.iter().for_each(|key| record.keep_old_places(key));
+    left_old_directory.iter().for_each(|key| record.keep_old_places(key));
     // If a person has moved data since that release, its mounts point to where the data is now.
     moves::follow(record, |_| true);
     // The present images become previous ones. None drops off the list, since the order may fail.

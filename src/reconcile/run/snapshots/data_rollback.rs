@@ -79,12 +79,12 @@ pub fn find(
 ) -> Result<Option<DataRollback>, Problem> {
     // A snapshot is `Fresh` while its change is being judged. It has one copy for each folder.
     let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
-    let Some(taken) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
+    let Some(snapshot_at) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
     let members = plan.members(scope)?;
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
     let group = ties.group_of(involved_in_failure);
     fresh.retain(|copy| group.places.contains(&copy.place));
-    let ran = ran(scope, plan, record, change, &group, taken)?;
+    let ran = ran(scope, plan, record, change, &group, snapshot_at)?;
     let places: Vec<&Path> = group.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     // A restore needs that no container outside this service writes to the data, and that nothing,
@@ -102,12 +102,12 @@ pub fn find(
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
         Err(Stays::Partial)
-    } else if was_paused(scope, taken)? {
+    } else if was_paused(scope, snapshot_at)? {
         Err(Stays::Paused)
     } else if let Some(key) = change.served.surely.intersection(&group.members).next() {
         Err(Stays::Served(key.clone()))
     } else {
-        let since = since_snapshot::observe(scope, plan, &group, ran, taken)?;
+        let since = since_snapshot::observe(scope, plan, &group, ran, snapshot_at)?;
         ties.rule_out_writers(&since).map_err(Stays::Writer)
     };
     Ok(Some(DataRollback {
@@ -170,7 +170,7 @@ fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem
         || events::has_pause(state, scope.name(), since)?)
 }
 
-/// Finds the members of a group that have run since its snapshot was `taken`, and in which
+/// Finds the members of a group that have run since its snapshot, and in which
 /// version.
 fn ran(
     scope: RunScope<'_>,
@@ -178,10 +178,10 @@ fn ran(
     record: &Record,
     Change { changed, failed, served }: &Change<'_>,
     group: &DataGroup,
-    taken: DateTime<Utc>,
+    snapshot_at: DateTime<Utc>,
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
     let (members, mut ran) = (plan.members(scope)?, BTreeMap::new());
-    for container in members.ran(&group.members, taken)? {
+    for container in members.ran(&group.members, snapshot_at)? {
         let key = container.key();
         let has_same_image =
             record.service(&key).is_some_and(|recorded| recorded.image_id == container.image_id.0);

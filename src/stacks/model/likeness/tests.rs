@@ -1,4 +1,4 @@
-//! The lists of keys, and what the engine of the tests by difference may be unable to show.
+//! Checks the lists of compared keys, and the cases that the real engine of the parity tests may not show.
 
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ fn each_key_is_tested_by_difference_or_named_in_the_manual() {
 }
 
 /// The differences of a container with this `HostConfig`, whose image is gone.
-fn found(service: &Value, host: &Value, engine: &Value) -> Vec<String> {
+fn differences_with(service: &Value, host: &Value, engine: &Value) -> Vec<String> {
     let config =
         json!({"Hostname": "0123456789ab", "Env": ["PATH=/bin"], "Cmd": ["sh"], "User": "7"});
     let container = json!({"Config": config, "HostConfig": host});
@@ -40,8 +40,8 @@ fn a_limit_is_missed_only_where_the_kernel_has_it() {
         ("cpuset", json!("0"), json!({"CPUSet": false})),
     ] {
         let service = json!({key: value});
-        assert_eq!(found(&service, &json!({}), &json!({})), [key]);
-        assert!(found(&service, &json!({}), &engine).is_empty(), "{key}");
+        assert_eq!(differences_with(&service, &json!({}), &json!({})), [key]);
+        assert!(differences_with(&service, &json!({}), &engine).is_empty(), "{key}");
     }
 }
 
@@ -54,7 +54,7 @@ fn keys_that_need_a_special_host_are_compared() {
         ("cpu_rt_runtime", json!(900), "CpuRealtimeRuntime", json!(800)),
     ] {
         let service = json!({key: value});
-        assert!(found(&service, &json!({field: value}), &json!({})).is_empty(), "{key}");
-        assert_eq!(found(&service, &json!({field: other}), &json!({})), [key]);
+        assert!(differences_with(&service, &json!({field: value}), &json!({})).is_empty(), "{key}");
+        assert_eq!(differences_with(&service, &json!({field: other}), &json!({})), [key]);
     }
 }

@@ -18,43 +18,43 @@ use crate::sys::disk::path::normal;
 pub(crate) struct Detour {
     /// The arguments for compose. They are valid as long as the detour lives.
     pub scope: Scope,
-    /// The env files that override variables.
-    env_files: Vec<TempFile>,
+    override_files: Vec<TempFile>,
 }
 
 impl Detour {
     /// Starts from the scope of a stack, and changes nothing yet.
     pub fn none(scope: &Scope) -> Detour {
-        Detour { scope: scope.clone(), env_files: Vec::new() }
+        Detour { scope: scope.clone(), override_files: Vec::new() }
     }
 
     /// Returns true if anything was redirected.
     pub fn is_taken(&self) -> bool {
-        !self.env_files.is_empty()
+        !self.override_files.is_empty()
     }
 
     /// Points `PWD` at the export. Does the same for `HOME` and any other variable whose value is
-    /// the start of a `bypassed` path. Those are the tracked files that compose would read in the
-    /// working tree. `mirror` translates paths of the host into those of the export.
+    /// the start of a tracked file that compose would read in the working tree.
     ///
     /// # Errors
     /// Fails if no file can be written below `temp`.
     pub fn add(
         &mut self,
-        bypassed: &BTreeSet<PathBuf>,
-        mirror: &Surroundings,
+        read_in_worktree: &BTreeSet<PathBuf>,
+        export_surroundings: &Surroundings,
         temp: &Path,
     ) -> Result<(), Problem> {
         let mut lines = String::new();
         for (name, value) in variables_of(&self.scope) {
             let path = Path::new(&value);
-            if begins_one_of(path, bypassed) {
-                lines += &assignment(&name, &mirror.place_text(&value)).unwrap_or_default();
+            if begins_one_of(path, read_in_worktree) {
+                lines +=
+                    &assignment(&name, &export_surroundings.place_text(&value)).unwrap_or_default();
             }
         }
         self.scope.pwd = Some(normal(&self.scope.directory));
-        if begins_one_of(&home(), bypassed) {
-            self.scope.home = Some(mirror.place_text(&home().to_string_lossy()).into());
+        if begins_one_of(&home(), read_in_worktree) {
+            self.scope.home =
+                Some(export_surroundings.place_text(&home().to_string_lossy()).into());
         }
         // The values go into an env file, because the commit chooses the names. In compose's
         // environment, `LD_PRELOAD` or `DOCKER_CONFIG` would run a program of the commit.
@@ -65,7 +65,7 @@ impl Detour {
             self.scope.env_files.extend(dotenv.is_file().then_some(dotenv));
         }
         self.scope.env_files.push(file.path.clone());
-        self.env_files.push(file);
+        self.override_files.push(file);
         Ok(())
     }
 }
