@@ -196,8 +196,10 @@ impl ExitLog {
             return false;
         }
         let Some(last) = self.exits.last() else {
-            // The count alone is also high for a container that restarts every night.
-            return matches!(phase, Phase::Up { uptime, delay } if uptime < DELAY_RESET && delay > LOOP_DELAY);
+            // The count alone is also high for a container that restarts every night, and for one that
+            // waited for its database and has passed its soak since.
+            return self.restarts > self.before_soak
+                && matches!(phase, Phase::Up { uptime, delay } if uptime < DELAY_RESET && delay > LOOP_DELAY);
         };
         let life = last.at - last.began;
         let recent = self.streak(soak).filter(|exit| now - exit.at < LOOP_PERIOD).count();

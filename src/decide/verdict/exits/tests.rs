@@ -53,6 +53,14 @@ fn a_loop_is_made_of_failures_or_of_exits_within_the_soak() {
 }
 
 #[test]
+fn a_run_that_has_passed_its_soak_is_no_loop_by_the_count_alone() {
+    for (before_soak, expected) in [(9, false), (8, true)] {
+        let log = ExitLog { before_soak, ..log_of(&[]) };
+        assert_eq!(log.is_loop(up(9, 25), SOAK, log.until), expected, "{before_soak}");
+    }
+}
+
+#[test]
 fn lost_exits_have_failed_unless_the_last_seen_was_clean() {
     for (before, after, failures) in [
         (None, None, 4),
