@@ -85,8 +85,12 @@ fn prometheus_scrapes_failures_and_the_shipped_rules_and_panels_show_them() {
     assert!((360.0..=540.0).contains(&allowed), "three ticks, three minutes apart: {allowed}");
     assert_eq!(sample(&stored, "renew_up"), 0.0);
 
+    // The metrics of newer tags exist only after a check.
+    sandbox.amend_config(|config| config["outdated"] = json!({ "schedule": "@every 2s" }));
     let (daemon, address) = sandbox.start_listening();
-    let served = ask(address, "GET /metrics", "", "").body;
+    let served = wait_for("a check for newer tags", 300, || {
+        Some(ask(address, "GET /metrics", "", "").body).filter(|it| it.contains("renew_outdated"))
+    });
     lint(&sandbox, &served);
     assert_eq!(families(PAGE), families(&served));
     for shipped in [ALERTS, DASHBOARD].map(families) {
