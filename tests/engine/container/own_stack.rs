@@ -106,20 +106,13 @@ impl OwnStack {
     /// Checks that the version before runs again, and returns the one notice of that.
     #[track_caller]
     pub fn is_undone_to(&self, version: &str) -> String {
-        let mut notices = self.is_back_at(version);
-        assert!(matches!(&notices[..], [one] if one.contains("rolled back")), "{notices:#?}");
-        notices.remove(0)
-    }
-
-    /// Checks that the version before runs again, and returns the notices of what went wrong.
-    #[track_caller]
-    pub fn is_back_at(&self, version: &str) -> Vec<String> {
         self.await_rest();
         assert_eq!(self.version(), version);
         self.renew("sync renew").expect(2).shows(&["quarantined"]);
         assert!(!self.has_helper());
         let mut notices = self.notices();
         notices.retain(|notice| !notice.contains("reconfigured") && !notice.contains("recovered"));
-        notices
+        assert!(matches!(&notices[..], [one] if one.contains("rolled back")), "{notices:#?}");
+        notices.remove(0)
     }
 }

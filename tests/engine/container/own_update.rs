@@ -95,10 +95,7 @@ fn the_helper_stays_for_the_probation_and_holds_up_no_other_stack() {
     own.types("docker exec $NAME touch /broken; kill -KILL $(docker inspect --format '{{.State.Pid}}' $NAME)");
     own.await_rest();
     own.renew("resume renew");
-    let mut notices = own.is_back_at("1");
-    // A run reports a loop that began after its review of the probation, and the next run undoes it.
-    notices.retain(|it| !it.ends_with("failed, and is down: renew restarts over and over"));
-    assert!(matches!(&notices[..], [one] if one.contains("rolled back")), "{notices:#?}");
+    own.is_undone_to("1");
     assert_eq!(own.shop_life(), shop);
 }
 
