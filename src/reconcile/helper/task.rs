@@ -147,7 +147,7 @@ impl<'a> HelperTask<'a> {
         work(StateBackup::of(&slots, &services))
     }
 
-    /// Notes that a run has taken place, which has used up its `haste`.
+    /// Notes that a run has taken place, which has used up its `skipped_delays`.
     pub fn answer(&self, skipped_delays: SkippedDelays) -> Result<(), Problem> {
         let Some(request) = HelperRequest::stored(&self.state) else { return Ok(()) };
         let skipped_delays = if request.skipped_delays == skipped_delays {
