@@ -69,6 +69,7 @@ use images::{builds, old_images};
 use opening::Opening;
 use preview::predict_run;
 use progress::{Progress, Stage};
+use rollback::probation;
 use scope::{LockedRecord, RunScope};
 use sites::debts;
 use snapshots::data_record;
@@ -179,7 +180,17 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         Stage::ReviewSites(review) => {
             review.advance(scope, plan, record, applied, report)?;
-            Stage::Done(Ok(()))
+            probation::review_again(scope, record, applied)?
+                .map_or(Stage::Done(Ok(())), Stage::BeginAgain)
+        }
+        Stage::BeginAgain(skipped_rollbacks) => {
+            let mut again = begin(scope, record)?;
+            again.applied.skipped_rollbacks.append(skipped_rollbacks);
+            // The new report has to tell all that is new since the previous run.
+            again.applied.earlier_settings.clone_from(&applied.earlier_settings);
+            again.applied.earlier_request.clone_from(&applied.earlier_request);
+            *run = Some(again);
+            return Ok(());
         }
         Stage::Done(_) => return Ok(()),
     };

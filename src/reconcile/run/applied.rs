@@ -121,6 +121,11 @@ impl Applied {
         !self.tried.is_empty() || !self.verdicts.is_empty()
     }
 
+    /// Returns true if the run has taken an action, or has taken a change over to judge it.
+    pub fn has_actions(&self) -> bool {
+        [&self.tried, &self.by_hand, &self.resumed].iter().any(|actions| !actions.is_empty())
+    }
+
     /// Returns the state of a run that has done nothing yet, from its first observation.
     pub fn new(observation: &Observation, record: &Record) -> Applied {
         // `outgoing` are old containers that still run beside their successors.

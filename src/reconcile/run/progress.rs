@@ -23,6 +23,7 @@ use super::plan::Plan;
 use super::rollback::{self, Reversal, forward};
 use super::scope::{LockedRecord, RunScope};
 use super::sites::overtaking::{self, Overtaker};
+use super::skipped_rollback::SkippedRollbacks;
 use super::snapshots::data_record;
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
@@ -74,6 +75,9 @@ pub enum Stage {
     CleanUp(Result<Outcome, Problem>),
     /// Asks the sites that owe an answer, and may wait for them.
     ReviewSites(Box<SiteReview>),
+    /// The last change has failed its probation during this run, which therefore plans anew. These
+    /// parts of the change stay.
+    BeginAgain(SkippedRollbacks),
     /// The report is complete, or this problem replaces it.
     Done(Result<(), Problem>),
 }
@@ -136,6 +140,7 @@ impl Progress {
             | Stage::AwaitTurn(..)
             | Stage::CleanUp(_)
             | Stage::ReviewSites(_)
+            | Stage::BeginAgain(_)
             | Stage::Done(_) => Stage::Done(Err(problem)),
             // Containers may have changed, so the run ends with a full report. If the engine went
             // away meanwhile, the record notes that this is not the fault of the change.

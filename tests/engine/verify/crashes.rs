@@ -1,12 +1,14 @@
 //! Which exits count against a change. Most tests have an engine of their own, and so decide when the
 //! events are lost.
 
+use std::fs;
 use std::iter::repeat_n;
 
+use chrono::{DateTime, Utc};
 use serde_json::json;
 
-use super::slow_start::{CHECK, IDLE, host, push, restarts, service, sync, verify};
-use crate::support::{Sandbox, needs, wait_for};
+use super::slow_start::{CHECK, IDLE, host, push, restarts, script_of, service, sync, verify};
+use crate::support::{Running, Sandbox, needs, wait_for};
 
 /// Takes the first line out of `/jobs`, and exits with that code.
 const WORKS: &str = "trap 'exit 1' TERM; until [ -s /jobs ]; do sleep 0.1; done; \
@@ -187,4 +189,58 @@ fn workers_that_exit_by_design_in_turn_end_their_soak() {
     push(&sandbox, &[&workers.concat(), &slow]);
     sync(&sandbox, 0, "changed");
     sync(&sandbox, 0, "ok");
+}
+
+/// Serves as `env_command`, which a run calls after its review of the probation. It holds the run for
+/// as long as the file `hold` exists.
+const HOLDS: &str = r#"cd "$0"; while [ -e hold ]; do : >held; sleep 0.1; done; echo A=1"#;
+
+impl Host {
+    /// Has version 2 on probation, and `HOLDS`. The engine is no longer new, since renew excuses a
+    /// crash loop in its first two minutes.
+    fn with_held_runs() -> Option<Host> {
+        let host = Host(host(&verify("60s", "2s"))?);
+        let began = host.0.docker(["network", "inspect", "-f", "{{json .Created}}", "bridge"]);
+        let began: DateTime<Utc> = serde_json::from_str(&began).expect("a time");
+        wait_for("an older engine", 300, || {
+            ((Utc::now() - began).num_minutes() >= 2).then_some(())
+        });
+        let command = json!(["sh", "-c", HOLDS, host.0.root()]);
+        host.0.amend_config(|config| config["services"][0]["env_command"] = command);
+        host.deploy(1);
+        host.deploy(2);
+        Some(host)
+    }
+
+    /// Starts a sync, and has `worker` go into a crash loop after its review.
+    fn loop_during_sync(&self) -> Running {
+        self.0.write("hold", "");
+        let run = Running::start(self.0.renew_command(&["sync", "--json"], &[]));
+        wait_for("the run to be held", 120, || self.0.root().join("held").exists().then_some(()));
+        self.give_jobs("worker", 1, 1000, 4);
+        fs::remove_file(self.0.root().join("hold")).expect("the file");
+        run
+    }
+}
+
+#[test]
+fn a_loop_that_forms_during_a_run_is_rolled_back_by_that_run() {
+    let Some(host) = Host::with_held_runs() else { return };
+    host.0.commit(&[("README", "No stack reads this.")], "A change");
+    let run = host.loop_during_sync().finish().expect(2);
+    assert_eq!(run.json()["services"][0]["result"], "rolled_back", "{run}");
+    assert!(script_of(&host.0, "worker").starts_with(": 1;"));
+    sync(&host.0, 2, "quarantined");
+}
+
+#[test]
+fn a_run_that_is_killed_after_its_second_review_leaves_the_rollback_to_the_next() {
+    let Some(host) = Host::with_held_runs() else { return };
+    let run = host.loop_during_sync();
+    wait_for("the end of the probation", 120, || {
+        host.0.record()["probation"].is_null().then_some(())
+    });
+    run.kill_alone();
+    host.0.renew(["sync"]).expect(2).shows(&["worker restarted"]);
+    assert!(script_of(&host.0, "worker").starts_with(": 1;"));
 }

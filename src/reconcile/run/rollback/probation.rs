@@ -43,6 +43,7 @@ use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
 use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
 use crate::reconcile::observe::health::waived_checks::hide_waived_check;
 use crate::reconcile::preflight::vanished;
+use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::reconcile::run::ties::{self, Versions};
@@ -126,6 +127,30 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
         scope.cx.state.store(lock, record)?;
     }
     Ok(skipped_rollbacks)
+}
+
+/// Reviews the probation once more if a run has ended with a failure that its first review has not
+/// explained. A crash loop takes only seconds to form, so a run often begins before it and ends in
+/// it. Returns what [`review`] does if the record is set back now. That ends the probation, so it
+/// happens at most once.
+///
+/// The run then begins again with a new report. So a run that has actions to report leaves the
+/// review to the next one.
+pub fn review_again(
+    scope: RunScope<'_>,
+    record: &mut Record,
+    applied: &Applied,
+) -> Result<Option<SkippedRollbacks>, Problem> {
+    let is_unexplained = |key| !applied.skipped_rollbacks.contains_key(key);
+    if record.probation.is_none()
+        || scope.is_inner()
+        || applied.has_actions()
+        || !applied.failed().keys().any(is_unexplained)
+    {
+        return Ok(None);
+    }
+    let skipped_rollbacks = review(scope, record)?;
+    Ok(record.probation.is_none().then_some(skipped_rollbacks))
 }
 
 impl Review<'_> {
