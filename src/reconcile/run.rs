@@ -60,18 +60,19 @@ use crate::state::{Record, ServiceLock};
 use crate::sys::process::child_record::ChildRecord;
 use crate::wait::{Halt, LockWait, Resumable, Wakeup};
 use admit::{handover, proxy_turn};
+use applied::Applied;
 use change::todo::Todo;
 use change::{host_files, restarts};
-use finish::lost_sites::SiteReview;
 use finish::{outcome, summary};
 use images::meanwhile::Meanwhile;
 use images::{builds, old_images};
 use opening::Opening;
+use plan::Plan;
 use preview::predict_run;
 use progress::{Progress, Stage};
-use rollback::probation;
 use scope::{LockedRecord, RunScope};
 use sites::debts;
+use skipped_rollback::SkippedRollbacks;
 use snapshots::data_record;
 use targets::settings;
 use verify::Verifying;
@@ -173,25 +174,14 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             // Restart a proxy whose upstream container has come back at another IP address.
             restarts::follow_addresses(scope, plan, applied);
             proxy_turn::end(scope);
-            match summary::finish(scope, plan, record, applied, end, report) {
-                Ok(()) => Stage::ReviewSites(SiteReview::begin(scope, record, applied)),
-                failed => Stage::Done(failed),
-            }
+            let finished = summary::finish(scope, plan, record, applied, end, report);
+            Stage::review_sites_or_end(finished, scope, record, applied)
         }
         Stage::ReviewSites(review) => {
             review.advance(scope, plan, record, applied, report)?;
-            probation::review_again(scope, record, applied)?
-                .map_or(Stage::Done(Ok(())), Stage::BeginAgain)
+            Stage::end_or_begin_again(scope, record, applied)?
         }
-        Stage::BeginAgain(skipped_rollbacks) => {
-            let mut again = begin(scope, record)?;
-            again.applied.skipped_rollbacks.append(skipped_rollbacks);
-            // The new report has to tell all that is new since the previous run.
-            again.applied.earlier_settings.clone_from(&applied.earlier_settings);
-            again.applied.earlier_request.clone_from(&applied.earlier_request);
-            *run = Some(again);
-            return Ok(());
-        }
+        Stage::BeginAgain(skipped) => begin_again(skipped, scope, plan, record, applied, report)?,
         Stage::Done(_) => return Ok(()),
     };
     Ok(())
@@ -210,6 +200,24 @@ fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progre
     // Protect the images of the deployed version from pruning, since a rollback needs them.
     old_images::secure(scope, &mut plan, record);
     Ok(Progress { stage: Stage::first(scope, &plan, record)?, plan, applied, report })
+}
+
+/// Replaces the plan, the effects and the report of a run with new ones. Returns their first stage.
+fn begin_again(
+    skipped_rollbacks: &mut SkippedRollbacks,
+    scope: RunScope<'_>,
+    plan: &mut Plan,
+    record: &mut LockedRecord<'_>,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Resumable<Stage> {
+    let mut again = begin(scope, record)?;
+    again.applied.skipped_rollbacks.append(skipped_rollbacks);
+    // The new report has to tell all that is new since the previous run.
+    again.applied.earlier_settings.clone_from(&applied.earlier_settings);
+    again.applied.earlier_request.clone_from(&applied.earlier_request);
+    (*plan, *applied, *report) = (again.plan, again.applied, again.report);
+    Ok(again.stage)
 }
 
 /// Heals a container that goes down while the run `is_waiting` for something slow. The `inner` run

@@ -20,7 +20,7 @@ use super::images::builds::Building;
 use super::images::meanwhile::Meanwhile;
 use super::images::pull::Pulling;
 use super::plan::Plan;
-use super::rollback::{self, Reversal, forward};
+use super::rollback::{self, Reversal, forward, probation};
 use super::scope::{LockedRecord, RunScope};
 use super::sites::overtaking::{self, Overtaker};
 use super::skipped_rollback::SkippedRollbacks;
@@ -301,6 +301,29 @@ impl Stage {
         overtaking::leave_open(plan, record, applied, overtaker)?;
         summary::finish(scope, plan, record, applied, &mut Ok(Outcome::Unverified), report)?;
         Ok(Stage::Done(Err(overtaking::hand_over(scope, overtaker))))
+    }
+
+    /// Chooses the stage after the clean-up, which has `finished` the report or failed.
+    pub fn review_sites_or_end(
+        finished: Result<(), Problem>,
+        scope: RunScope<'_>,
+        record: &mut Record,
+        applied: &Applied,
+    ) -> Stage {
+        match finished {
+            Ok(()) => Stage::ReviewSites(SiteReview::begin(scope, record, applied)),
+            failed => Stage::Done(failed),
+        }
+    }
+
+    /// Ends the run, unless the last change has failed its probation meanwhile.
+    pub fn end_or_begin_again(
+        scope: RunScope<'_>,
+        record: &mut Record,
+        applied: &Applied,
+    ) -> Result<Stage, Problem> {
+        let skipped_rollbacks = probation::review_again(scope, record, applied)?;
+        Ok(skipped_rollbacks.map_or(Stage::Done(Ok(())), Stage::BeginAgain))
     }
 
     /// Puts the failed versions into quarantine in the record, and returns the stage whose inner
