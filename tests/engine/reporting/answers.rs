@@ -1,6 +1,5 @@
 //! `status`, the daemon's routes and `renew wait` say whether the newest commit runs and works.
 
-use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
 
 use super::shop_and_blog::{
@@ -21,10 +20,7 @@ fn exit_code_now(sandbox: &Sandbox) -> i32 {
 fn a_deployment_is_followed_through_a_kill_a_failure_and_its_fix() {
     let Some(sandbox) = running(json!({})) else { return };
     assert_eq!(answers(&status(&sandbox)), GREEN);
-    // A version that crashes in the first two minutes of an engine is tried again, and `wait` goes on.
-    let began = sandbox.docker(["network", "inspect", "-f", "{{json .Created}}", "bridge"]);
-    let began: DateTime<Utc> = serde_json::from_str(&began).expect("a time");
-    wait_for("an older engine", 300, || (Utc::now() > began + TimeDelta::minutes(2)).then_some(()));
+    sandbox.wait_for_older_engine();
     let bad = push(&sandbox, "shop", 2);
     sandbox
         .writes_nothing(|| assert_eq!(exit_code_now(&sandbox), 4, "the host has not fetched it"));

@@ -4,7 +4,6 @@
 use std::fs;
 use std::iter::repeat_n;
 
-use chrono::{DateTime, Utc};
 use serde_json::json;
 
 use super::slow_start::{CHECK, IDLE, host, push, restarts, script_of, service, sync, verify};
@@ -196,15 +195,10 @@ fn workers_that_exit_by_design_in_turn_end_their_soak() {
 const HOLDS: &str = r#"cd "$0"; while [ -e hold ]; do : >held; sleep 0.1; done; echo A=1"#;
 
 impl Host {
-    /// Has version 2 on probation, and `HOLDS`. The engine is no longer new, since renew excuses a
-    /// crash loop in its first two minutes.
+    /// Has version 2 on probation, and `HOLDS`.
     fn with_held_runs() -> Option<Host> {
         let host = Host(host(&verify("60s", "2s"))?);
-        let began = host.0.docker(["network", "inspect", "-f", "{{json .Created}}", "bridge"]);
-        let began: DateTime<Utc> = serde_json::from_str(&began).expect("a time");
-        wait_for("an older engine", 300, || {
-            ((Utc::now() - began).num_minutes() >= 2).then_some(())
-        });
+        host.0.wait_for_older_engine();
         let command = json!(["sh", "-c", HOLDS, host.0.root()]);
         host.0.amend_config(|config| config["services"][0]["env_command"] = command);
         host.deploy(1);
