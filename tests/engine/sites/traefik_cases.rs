@@ -202,7 +202,7 @@ fn the_answers_from_before_a_change_outlast_a_kill() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let lost_socket = host.traefik(&["--providers.docker.endpoint=unix:///wrong.sock"]);
     for (name, bad) in [("shop", wrong_port("shop")), ("proxy", lost_socket)] {
-        host.write(name, &bad, &json!({ "verify": { "timeout": "15s" } }));
+        host.write(name, &bad, &with(&with_wrong_labels(), "/verify/timeout", "15s"));
         host.begin_change(name).kill_alone();
         host.is_undone(name);
         assert_eq!(host.status_of("https://shop.test/"), 200);
