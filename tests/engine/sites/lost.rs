@@ -223,7 +223,7 @@ fn a_kill_during_the_last_wait_loses_no_debt() {
     host.write("proxy", &host.traefik(&["--log.level=WARN"]), &Value::Null);
     let astray =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "entrypoints")), "no");
-    host.write("shop", &astray, &with(&with_wrong_labels(), "/verify/timeout", "25s"));
+    host.write("shop", &astray, &super::rounds::doomed());
     host.push();
     let sync = host.sandbox.start_renew(["sync"]);
     let file = host.sandbox.state().join("sites/shop.json");
