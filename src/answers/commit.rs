@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use super::service::{ComposeAnswer, ServiceAnswers};
 use crate::decide::answers::{AgainstGit, CommitResult, Health, WaitsFor};
-use crate::decide::next_command::NextCommand;
+use crate::decide::next_command::{NextCommand, start_advice};
 use crate::state::StateDir;
 use crate::state::StoredKey::Known;
 use crate::state::repository::head::{Head, ServiceMode, Unnamed};
@@ -275,6 +275,10 @@ fn lack_of(
             // The new image of a tag may still fail.
             _ if service.is_deploying() => deploying(),
             _ if answer.works => return None,
+            _ if answer.is_stopped => {
+                let advice = start_advice(name);
+                (Lack::Time, format!("{} is stopped on purpose: {advice}", answer.name_in(name)))
+            }
             Health::Unknown => (Lack::Time, format!("the health of {name} is not known")),
             health => {
                 let lack = if health.is_bad() { Lack::Failing } else { Lack::Time };

@@ -7,9 +7,11 @@ use chrono::{DateTime, Utc};
 
 use super::incident::Incident;
 use crate::decide::answers::{AgainstGit, Health, WaitsFor};
+use crate::decide::next_command::start_advice;
 use crate::decide::plan::{Danger, ServiceKey};
 use crate::problem::Problem;
 use crate::state::StoredKey::{self, Known};
+use crate::state::record::stops::Stop;
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::{Compared, Position, Prospect};
 use crate::state::runs::running_change::RunningChange;
@@ -26,6 +28,8 @@ pub(crate) struct ServiceSight {
     pub health: BTreeMap<ServiceKey, Health>,
     /// What keeps their containers from running as they should.
     pub incidents: Vec<(ServiceKey, Incident)>,
+    /// The stops on purpose that renew respects with `heal` unwritten.
+    pub stops: Vec<Stop>,
     /// The volumes that were made otherwise than they are declared, each with the keys that differ.
     pub volumes: BTreeMap<String, Vec<String>>,
     /// The image and compose hash of each running container that is unlike the release.
@@ -82,8 +86,10 @@ pub(crate) struct ComposeAnswer<'a> {
     pub key: Option<&'a ServiceKey>,
     pub git: AgainstGit,
     pub health: Health,
-    /// True if that health is good. A stop that renew will undo is not.
+    /// True if that health is good. A stop is only if the owner has said that it may last.
     pub works: bool,
+    /// True if a person has stopped it, and renew respects that.
+    pub is_stopped: bool,
     /// What is true apart from a running change; `None` if it is not compared.
     pub position: Option<&'a Position>,
     /// True if somebody has started something else than was verified, and no run has seen that.
@@ -246,7 +252,9 @@ impl ServiceAnswers {
         };
         let is_missed =
             health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
-        let works = health.is_well() && !is_missed;
+        let mut stops = self.sight.iter().flat_map(|sight| &sight.stops);
+        let is_stopped = stops.any(|stop| Some(&stop.key) == key);
+        let works = health.is_well() && !is_missed && !is_stopped;
         let waived = self.sight.as_ref().zip(key).and_then(|(sight, key)| sight.waived.get(key));
         let (waived_check, health) = match waived {
             Some((name, shown)) if works => (Some(name.as_str()), *shown),
@@ -259,6 +267,7 @@ impl ServiceAnswers {
             git,
             health,
             works,
+            is_stopped,
             position,
             is_unseen,
             waived_check,
@@ -389,6 +398,9 @@ impl ComposeAnswer<'_> {
             Position::Matches => self.waived_check.map(|_| "its check has never passed".to_owned()),
             Position::Waits(Known(WaitsFor::Mode)) if self.is_in_observed_own_stack => {
                 Some("waits for `self_update.own_stack`, or an update by hand".to_owned())
+            }
+            Position::Waits(Known(WaitsFor::Start)) if self.is_stopped => {
+                Some(format!("waits for a start: {}", start_advice(service)))
             }
             Position::Waits(Known(what)) => Some(format!("waits for {}", what.words(service))),
             Position::Waits(what) => Some(format!("waits for {what}")),

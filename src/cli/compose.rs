@@ -55,7 +55,7 @@ A compose service whose change waits or has failed keeps the version of its
 release, with your own edits. A reference that you have not edited gets the
 image of the release, also after a pull.
 
-The next run of renew starts what you stop: `renew pause NAME` first.
+What you stop stays so until you start it, unless `heal` is `all`.
 
 {options}
 

@@ -31,6 +31,7 @@ mod retry;
 mod rollback;
 mod run;
 mod self_update;
+mod start;
 mod status;
 mod sync;
 mod test_notice;
@@ -67,6 +68,7 @@ const COMMANDS: &[Command] = &[
     rollback::COMMAND,
     restore::COMMAND,
     discard::COMMAND,
+    start::COMMAND,
     resume::COMMAND,
     follow::COMMAND,
     retry::COMMAND,

@@ -175,7 +175,7 @@ impl WaitsFor {
             Window(_) => WaitsFor::Window,
             Pause => WaitsFor::Pause,
             LeaseSlot => WaitsFor::Peers,
-            Frozen => WaitsFor::Start,
+            Frozen | Stop(_) => WaitsFor::Start,
             Job(_) | Tool(..) => WaitsFor::Tool,
             MissingImage(_) | Age | Pull => WaitsFor::Image,
             StartOutage(_) => WaitsFor::Engine,

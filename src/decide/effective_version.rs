@@ -206,9 +206,9 @@ impl Decision {
 
     fn deferral_of(&self, action: &Action, facts: &Facts<'_>) -> Option<String> {
         let key = action.key();
-        let awaits_tool =
-            action.gist == Gist::AwaitsStart && facts.observed.suspended_by(&key).is_some();
-        if action.reason == Reason::Deferred || awaits_tool {
+        let is_stopped = facts.observed.suspended_by(&key).is_some()
+            || facts.observed.stopped.contains_key(&key);
+        if action.reason == Reason::Deferred || action.gist == Gist::AwaitsStart && is_stopped {
             return Some(action.detail.clone());
         }
         // The planner says the following whether or not git has a change.
@@ -256,7 +256,7 @@ fn effect_of(why: &Why) -> EffectiveVersion {
             EffectiveVersion::GoesBack
         }
         Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
-        | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | NeededBy(_)
+        | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | Stop(_) | NeededBy(_)
         | Dependency(_) | StartOutage(_) | EmptyHeir(_) | Repaired => EffectiveVersion::Stays,
         MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
         Age | Pull => EffectiveVersion::KeepsImage,

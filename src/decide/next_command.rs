@@ -1,4 +1,4 @@
-//! The five commands that let a service go on, each after another kind of stop, and the words for them.
+//! The commands that let a service go on, each after another kind of standstill, and the words for them.
 
 use super::named::named_enum;
 
@@ -58,4 +58,9 @@ impl NextCommand {
             NextCommand::Accept => "has a refused change",
         }
     }
+}
+
+/// Says how a stop on purpose in a `service` ends.
+pub fn start_advice(service: &str) -> String {
+    format!("`renew start {service}` starts it again")
 }

@@ -95,29 +95,9 @@ pub fn deploys(script: &str) -> bool {
     })
 }
 
-/// Returns true if a script stops containers, as a backup does.
-pub(crate) fn stops_containers(script: &str) -> bool {
-    code(&script.replace("\\\n", " ").to_lowercase())
-        .any(|line| calls(line, "docker", &["stop"]) || calls(line, "compose", &["stop"]))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{deploys, stops_containers};
-
-    #[test]
-    fn a_script_that_stops_containers_is_recognised() {
-        for (script, expected) in [
-            ("docker stop db && tar cf b.tar data; docker start db", true),
-            ("/usr/bin/docker-compose -f a.yml \\\n  stop db", true),
-            ("docker ps -q | xargs docker container stop", true),
-            ("# docker stop db", false),
-            ("systemctl stop docker", false),
-            ("git pull && docker compose up -d", false),
-        ] {
-            assert_eq!(stops_containers(script), expected, "{script}");
-        }
-    }
+    use super::deploys;
 
     #[test]
     fn a_script_that_deploys_is_told_from_a_backup() {

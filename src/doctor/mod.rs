@@ -26,10 +26,8 @@ mod unmounted_data;
 
 pub use finding::{Finding, Host, Severity};
 pub use jobs::deploys;
-pub(crate) use jobs::stops_containers;
 pub(crate) use rivals::UPDATERS;
 pub use rivals::updaters;
-pub(crate) use runners::stopping_jobs;
 pub use runners::{old_timers, runner_of};
 pub(crate) use sites::unknown_sites;
 

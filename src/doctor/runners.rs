@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::container::restarts;
 use super::finding::{Finding, Host};
-use super::jobs::{self, HostJob, Starter, deploys, stops_containers};
+use super::jobs::{self, HostJob, Starter, deploys};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::{Config, callers, tree_top};
 use crate::control;
@@ -67,21 +67,6 @@ pub fn is_restarted(host: Host<'_>) -> bool {
 /// Finds the timers and cron jobs that deploy the working tree without renew.
 pub fn old_timers(host: Host<'_>) -> Vec<Problem> {
     deploying(&jobs::list(host.clients), host.config)
-}
-
-/// Names the timers and cron jobs that stop containers.
-pub(crate) fn stopping_jobs(host: Host<'_>) -> Vec<String> {
-    let mut names = Vec::new();
-    for HostJob { starter, command } in jobs::list(host.clients) {
-        let name = match starter {
-            Starter::Unit { .. } => continue,
-            Starter::Timer(name) => name,
-            Starter::Cron(file) => format!("a cron job in {}", file.display()),
-        };
-        names.extend(stops_containers(&with_scripts(&command)).then_some(name));
-    }
-    names.dedup();
-    names
 }
 
 fn deploying(jobs: &[HostJob], config: &Config) -> Vec<Problem> {

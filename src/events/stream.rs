@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 
+use super::condition::Lasting;
 use super::disks::disks;
 use super::event::{Event, PAUSE};
 use super::history::{HistoryUpdate, store_pass};
@@ -58,6 +59,17 @@ pub fn publish(config: &Config, now: DateTime<Utc>, run: Option<&str>, event: Ev
 pub(crate) fn publish_checks(config: &Config, now: DateTime<Utc>, service: &str, checks: &Checks) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
     distribute(&StateDir::at(&config.state_dir), at, &|news| news.checks(service, checks));
+}
+
+/// Publishes the stops on purpose of a service that are `overdue`, or that there are none.
+pub(crate) fn publish_stops(
+    config: &Config,
+    now: DateTime<Utc>,
+    service: &str,
+    overdue: Option<&Lasting>,
+) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
+    distribute(&StateDir::at(&config.state_dir), at, &|news| news.stops(service, overdue));
 }
 
 /// Publishes the free space of the disks. The engine's `images` lie in this folder, if that is known.

@@ -62,6 +62,7 @@ pub(super) enum Ending {
     /// Nothing was deployed, and the target that waits now does not have the problem.
     Superseded,
     NoLongerRefused,
+    NoLongerStopped,
     Removed,
     /// The compose service that had the problem has no container now.
     SubjectGone,
@@ -81,6 +82,7 @@ impl Ending {
             Ending::Recovered => return None,
             Ending::Superseded => "has a change that waits",
             Ending::NoLongerRefused => "no longer refused",
+            Ending::NoLongerStopped => "no longer stopped",
             Ending::Removed => "no longer runs",
             Ending::SubjectGone => "no longer runs what failed",
             Ending::SiteDropped => "no longer checks the lost site",

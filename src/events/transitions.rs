@@ -95,6 +95,7 @@ impl<'a> News<'a> {
                     self.close(&concern(service.to_owned()), Ending::GivenBack);
                 }
                 self.close(&Concern::of_health(service), Ending::GivenBack);
+                self.close(&Concern::of_stops(service), Ending::GivenBack);
             }
             Event::Note { reason, service, message } => {
                 // People hear of this warning with the changes that wait.

@@ -102,9 +102,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         return Err(nothing_found());
     }
     let config = draft.validate()?;
-    let host = Host { config: &config, clients };
-    draft.note_all(doctor::old_timers(host));
-    draft.notes.extend(doctor::stopping_jobs(host).iter().map(|job| propose_crashed(job)));
+    draft.note_all(doctor::old_timers(Host { config: &config, clients }));
     note_scripts(&top, draft);
     Ok(())
 }
@@ -113,8 +111,7 @@ fn count_in(stacks: &[RunningStack], top: &Path) -> usize {
     stacks.iter().filter(|stack| stack.tree.as_deref() == Some(top)).count()
 }
 
-/// Notes the scripts that deploy or stop containers: beside the compose files, in the tree's root,
-/// and beside the tree.
+/// Notes the scripts that deploy: beside the compose files, in the tree's root, and beside the tree.
 fn note_scripts(top: &Path, draft: &mut Draft) {
     let mut folders = BTreeSet::from([top.to_path_buf(), top.join("scripts"), top.join("bin")]);
     folders.extend(top.parent().map(Path::to_path_buf));
@@ -123,11 +120,7 @@ fn note_scripts(top: &Path, draft: &mut Draft) {
         if path.extension().is_none_or(|extension| extension != "sh") {
             continue;
         }
-        let script = text_or_empty(&path, TEXT_BYTES_MAX);
-        if doctor::stops_containers(&script) {
-            draft.notes.push(propose_crashed(&path.to_string_lossy()));
-        }
-        if doctor::deploys(&script) {
+        if doctor::deploys(&text_or_empty(&path, TEXT_BYTES_MAX)) {
             draft.notes.push(format!(
                 "{} deploys too: turn off whatever starts it. Its schedule, variables and other \
                  steps were not taken over; see schedule, env_file, pre_script and clean_script",
@@ -135,13 +128,6 @@ fn note_scripts(top: &Path, draft: &mut Draft) {
             ));
         }
     }
-}
-
-fn propose_crashed(script: &str) -> String {
-    format!(
-        "{script} stops containers, and renew would start them again at once: set \
-         \"heal\": \"crashed\" to leave them alone"
-    )
 }
 
 fn nothing_found() -> Problem {

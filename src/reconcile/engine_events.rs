@@ -43,7 +43,7 @@ pub fn listen_to_engine(
 }
 
 /// Like `listen_to_engine`, and also calls `watch` to poll the health checks: after the first
-/// minute, when a container turns unhealthy, and after the pause that `watch` last returned.
+/// minute, a minute after a fault, when a container turns unhealthy, and after the pause that `watch` last returned.
 pub(crate) fn listen_and_watch(
     clients: &Clients<'_>,
     listener: &FaultListener<'_>,
@@ -78,6 +78,9 @@ pub(crate) fn listen_and_watch(
         }
         if !faulty.is_empty() {
             (listener.wake)(&faulty);
+            // The run may find a stop on purpose, whose notice must not depend on the schedule.
+            let soon = clock.monotonic() + FIRST_POLL_AFTER;
+            hints.next_poll = hints.next_poll.into_iter().chain([soon]).min();
         }
         if hints.next_poll.is_some_and(|due| due <= clock.monotonic()) {
             hints.next_poll = watch().map(|pause| clock.monotonic() + pause);

@@ -3,7 +3,7 @@
 //! The modules from the top down. Each imports only from later lines, which
 //! `tests/repo/tidy/imports.rs` checks:
 //!
-//! - `operator`: the commands accept, follow, retry and rollback.
+//! - `operator`: the commands accept, follow, retry, rollback and start.
 //! - `engine_events`: reports containers that may need healing.
 //! - `pass`: fetches once, then gives each service a run.
 //! - `run`, `watch`: one run of one service, step by step; the outages that fail no run.
@@ -52,7 +52,6 @@ pub use observe::health::find_incidents;
 pub(crate) use observe::health::poll_health;
 pub(crate) use observe::images::origin::{is_made_here, is_only_here};
 pub use operator::accept::{Accepted, accept};
-pub(crate) use operator::announce_rollback;
 pub(crate) use operator::approve::approve;
 pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
@@ -60,6 +59,7 @@ pub use operator::leave::{Handback, leave};
 pub(crate) use operator::outdated::{find_outdated, notice::announce_outdated};
 pub use operator::push::PushIntake;
 pub(crate) use operator::snapshots::{discard, restore, rollback_with_data};
+pub(crate) use operator::{announce_rollback, start};
 pub use operator::{follow, retry, rollback};
 pub use pass::blocking::sync;
 pub use pass::round::{CurrentRound, Round};

@@ -31,6 +31,7 @@ pub mod orphans;
 pub mod outgoing;
 pub mod read_back;
 pub mod sharing;
+pub mod stops;
 pub mod topology;
 
 use std::borrow::Cow;
@@ -60,6 +61,7 @@ use images::aging::Aging;
 use images::{ImageScan, builds, origin};
 use orphans::StoppedOrphans;
 use sharing::Joins;
+use stops::Stops;
 
 /// The state of a service's containers and images at one moment.
 pub struct Observation {
@@ -178,6 +180,7 @@ pub fn observe(
     let effective = fallback.unwrap_or(desired);
     // List the containers, and note what the record says of their compose services. This comes
     // before the attempts are entered as released.
+    let began = clients.clock.now();
     let (containers, outgoing) = list(cx, stacks, effective)?;
     let mut joins = Joins::new(clients, desired, cx.replaced());
     let abandoned = abandoned_additions(desired, record, &containers);
@@ -233,6 +236,9 @@ pub fn observe(
             lost_networks,
         });
     }
+    record.look =
+        Some(Stops::new(clients, &record).next_look(service, &containers, &facts, began)?);
+    notes.add_stops(clients, record.stops(), &mut facts)?;
     // The registries are asked next. They get less time if a container waits to be healed.
     clients.fallback.patience.set(down::patience(effective, &facts, &record, clients.clock.now()));
     let scope = ImageScope { clients, service, stacks, desired, fallback, containers: &containers };
@@ -244,8 +250,9 @@ pub fn observe(
     begun.extend(stopped_orphans.unfinished(&containers, &facts, &record, &declared));
     // These are the files that a power cut had damaged when a container started.
     let torn = torn_files::by_container(&cx.state);
-    let observed =
+    let mut observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
+    observed.stopped = stops::respected(&record, desired, effective, &observed);
     Ok(Observation { observed, containers, outgoing, record, unverified, stopped_orphans })
 }
 

@@ -1,5 +1,5 @@
-//! The operator's commands `follow`, `retry` and `rollback`. Other commands have submodules. These
-//! three only write the *record*, the state file of a service. The next run changes the containers.
+//! The operator's commands `follow`, `retry`, `rollback` and `start`. Others have submodules. These
+//! four only write the *record*, the state file of a service. The next run changes the containers.
 //!
 //! `renew rollback shop` stores an *order* to go back to an earlier *release*, a version that was
 //! deployed and verified. Once a run has carried it out, the service has a *hold*: it ignores new
@@ -24,7 +24,9 @@ use chrono::{DateTime, Utc};
 use crate::config::Config;
 use crate::decide::plan::ServiceKey;
 use crate::problem::{Cause, Problem};
+use crate::reconcile::observe::stops::last_look;
 use crate::reconcile::pass::removed_services::carry_over;
+use crate::state::record::stops::Look;
 use crate::state::runs::running_change::RunningChange;
 use crate::state::runs::wanted_rollback;
 use crate::state::sites::KnownSites;
@@ -52,6 +54,18 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     end_hold(&mut record);
     state.store(&lock, &record)?;
     Ok(record != before)
+}
+
+/// Ends the stops on purpose of a service, also those that no run has seen yet.
+///
+/// # Errors
+/// Fails if another run works on the service, or the state cannot be read or written.
+pub(crate) fn start(config: &Config, service: &str, now: DateTime<Utc>) -> Result<(), Problem> {
+    let (state, lock) = lock_service(config, service)?;
+    let record = state.record(service)?;
+    let Look { boot, claimed, .. } = last_look(&record, now);
+    let look = Some(Look { boot, at: now, claimed, ..Look::default() });
+    state.store(&lock, &Record { look, ..record })
 }
 
 /// Ends the hold of a service, or cancels the order that would lead to one, and returns that hold.

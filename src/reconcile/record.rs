@@ -47,7 +47,8 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
     let stopped = deployment.observation.record.stopped.clone();
     let left_down = deployment.observation.record.left_down.clone();
-    let mut record = Record { projects, attempts, stopped, left_down, ..old.clone() };
+    let look = deployment.observation.record.look.clone();
+    let mut record = Record { projects, attempts, stopped, left_down, look, ..old.clone() };
     record.approvals.clone_from(&deployment.observation.record.approvals);
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);

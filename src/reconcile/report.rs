@@ -180,6 +180,8 @@ pub struct Remarks {
     pub(crate) wait_report: WaitReport,
     /// True if the engine calls a container of the service unhealthy, and its check is not waived.
     pub(crate) has_unhealthy: bool,
+    /// True if a person has stopped a container of the service, or taken it down.
+    pub(crate) has_stops: bool,
     pub(crate) lost_sites: LostSites,
 }
 
@@ -203,6 +205,7 @@ impl Remarks {
             failures,
             wait_report,
             has_unhealthy,
+            has_stops,
             lost_sites,
         } = self;
         let unasked = unasked.into_iter().map(|(image, failure)| {
@@ -219,6 +222,7 @@ impl Remarks {
             failures,
             wait_report,
             has_unhealthy,
+            has_stops,
             lost_sites,
         }
     }

@@ -1,18 +1,19 @@
-//! Watches for the outages that fail no run: a container that stays unhealthy, and a disk that
-//! fills up. It only publishes what it finds, and changes nothing.
+//! Watches for the outages that fail no run: a container that stays unhealthy or stopped, and a disk
+//! that fills up. It only publishes what it finds, and changes nothing.
 //!
-//! A pass (one fetch and a run of each chosen service) checks for both when it ends, and asks the
+//! A pass (one fetch and a run of each chosen service) checks for these when it ends, and asks the
 //! engine only if its runs have given a reason. The daemon also polls the health checks whenever
 //! the engine reports an unhealthy container, and then for as long as a container is unhealthy.
 
 mod excuses;
+mod stops;
 mod unhealthy;
 
 use std::time::Duration;
 
 use crate::clients::Clients;
 use crate::config::{Config, Service};
-use crate::events::{self, Concern};
+use crate::events::{self, Concern, OpenProblem};
 use crate::problem::Cause;
 use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
@@ -23,13 +24,17 @@ use crate::state::images::engine_folder;
 /// that kind.
 const POLL_EVERY: Duration = Duration::from_secs(60);
 
-/// Polls the health checks of all services. Returns the time until the next poll, if one is needed.
+/// Polls the health checks and the stops of all services. Returns the time until the next poll, if
+/// one is needed.
 pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
-    poll(clients, config, &Vec::from_iter(config.here()))
+    let (services, open) = (Vec::from_iter(config.here()), events::own_problems(config));
+    let of_stops =
+        services.iter().filter_map(|it| poll_stops(clients, config, it.name.as_str(), &open));
+    of_stops.chain(poll(clients, config, &services)).min()
 }
 
 /// After a pass, polls the services that may have an unhealthy container, or for which one was
-/// announced and may have recovered.
+/// announced and may have recovered. Does the same for stops on purpose.
 pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Report) {
     let open = events::own_problems(config);
     let is_suspect = |run: &&ServiceReport| {
@@ -44,6 +49,13 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
     let suspects = Vec::from_iter(suspects.filter_map(|run| config.service(&run.name)));
     if !suspects.is_empty() && !clients.cancel.is_set() {
         poll(clients, config, &suspects);
+    }
+    for run in report.services.iter().filter(|_| !clients.cancel.is_set()) {
+        if run.remarks.as_ref().is_none_or(|it| it.has_stops)
+            || open.iter().any(|it| it.concern == Concern::of_stops(&run.name))
+        {
+            poll_stops(clients, config, &run.name, &open);
+        }
     }
 }
 
@@ -84,4 +96,19 @@ fn poll(clients: &Clients<'_>, config: &Config, services: &[&Service]) -> Option
         log::debug!("cannot look at the health checks: {problem}");
         Some(POLL_EVERY)
     })
+}
+
+fn poll_stops(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &str,
+    open: &[OpenProblem],
+) -> Option<Duration> {
+    match stops::review(clients, config, service, open) {
+        Ok(next) => next.map(|at| (at - clients.clock.now()).to_std().unwrap_or_default()),
+        Err(problem) => {
+            log::debug!("{service}: cannot look at its stops: {problem}");
+            Some(POLL_EVERY)
+        }
+    }
 }

@@ -17,6 +17,7 @@ pub(super) mod quarantine;
 pub(super) mod secret_values;
 pub(crate) mod settings;
 pub(crate) mod sites;
+pub(crate) mod stops;
 pub(crate) mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,7 @@ use projects::{Projects, ServiceRecord};
 use quarantine::{Hold, Probation, Quarantine, Quarantines};
 use secret_values::RecordSecrets;
 use settings::StackSettings;
+use stops::{Look, Stop};
 use succession::{Succession, Successor};
 
 /// The format this renew writes. It reads this one and all before.
@@ -80,6 +82,9 @@ pub struct Record {
     /// Containers that the last run left down whatever `heal` says.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_down: Vec<LeftDown>,
+    /// What the last run saw running, and the stops on purpose that it found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) look: Option<Look>,
     /// `health.local_url`, once it has answered with success. Only then does a failure count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_url_answered: Option<String>,
@@ -174,6 +179,11 @@ impl Record {
     /// The entry of a compose service in the current release, to be changed.
     pub(crate) fn service_mut(&mut self, key: &ServiceKey) -> Option<&mut ServiceRecord> {
         self.projects.get_mut(&key.project)?.services.get_mut(&key.service)
+    }
+
+    /// The stops on purpose that the last run has found.
+    pub(crate) fn stops(&self) -> &[Stop] {
+        self.look.as_ref().map_or(&[], |look| &look.stops)
     }
 
     /// Returns true if git adds a compose service to the release, and the last run has held it back.
@@ -413,6 +423,14 @@ mod tests {
         let record = Record::parse(ENV.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(record.memory().projects["shop"].services["web"].env.as_deref(), Some("e1"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), ENV);
+    }
+
+    #[test]
+    fn the_last_look_is_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-look.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert!(record.stops()[0].was_failing);
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
     }
 
     #[test]

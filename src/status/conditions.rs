@@ -152,6 +152,12 @@ impl Conditions {
     /// Returns true if a view may say that nothing needs a human.
     pub fn is_all_clear(&self) -> bool {
         self.0.iter().all(|it| matches!(it.urgency, Urgency::Warning | Urgency::Intended))
+            && !self.has_stop()
+    }
+
+    /// Returns true if something was stopped on purpose, and does not need a human yet.
+    pub fn has_stop(&self) -> bool {
+        self.0.iter().any(|it| it.kind == Kind::StoppedOnPurpose)
     }
 }
 

@@ -173,6 +173,7 @@ fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Card
         _ if is_unknown => "health not known".to_owned(),
         (.., 1) => "1 thing can wait".to_owned(),
         (.., count @ 2..) => format!("{count} things can wait"),
+        _ if all.has_stop() => "something is stopped".to_owned(),
         _ if all.is_all_clear() => "nothing needs you".to_owned(),
         _ => "a change waits for you".to_owned(),
     };

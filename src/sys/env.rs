@@ -152,6 +152,11 @@ pub fn service_unit() -> Option<String> {
     groups.rsplit(['/', '\n']).find(|name| name.ends_with(".service")).map(str::to_owned)
 }
 
+/// The id that the kernel has drawn for this boot (random(4)); empty if it cannot be read.
+pub(crate) fn boot_id() -> String {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
+}
+
 /// Time since the boot of this host, in whole seconds.
 pub fn uptime() -> Option<Duration> {
     let text = fs::read_to_string("/proc/uptime").ok()?;

@@ -118,6 +118,7 @@ mod handover {
 mod harness;
 mod heal {
     pub mod containers;
+    mod left_stopped;
 }
 mod hooks {
     pub mod changes;

@@ -178,8 +178,9 @@ impl Sandbox {
         self.settled();
     }
 
-    /// Takes the stack down by hand, with its volumes.
+    /// Takes the stack down by hand, with its volumes. The next sync brings it up again.
     pub fn compose_down(&self) {
+        self.heal_all();
         if self.try_compose(&["config", "--quiet"]).code != 0 {
             // Compose could not read the stack either.
             return;

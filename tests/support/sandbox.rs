@@ -110,6 +110,8 @@ pub struct Sandbox {
     pushes: Cell<u32>,
     /// The arguments that precede every manual compose command.
     pub(super) by_hand: RefCell<Vec<String>>,
+    /// True once [`Sandbox::heal_all`] has been called.
+    heals_all: Cell<bool>,
     /// The socket of an engine of its own, if it has one.
     pub(super) engine: Option<PathBuf>,
     reaper: Option<Child>,
@@ -137,6 +139,7 @@ impl Sandbox {
             base: image::base(&id),
             pushes: Cell::new(0),
             by_hand: RefCell::default(),
+            heals_all: Cell::default(),
             engine: None,
             reaper: Some(reaper(&id, root.path())),
             root,
@@ -190,6 +193,17 @@ impl Sandbox {
             "services": services,
         });
         self.write("renew.json", &self.fill(&config.to_string()));
+        if self.heals_all.get() {
+            self.heal_all();
+        }
+    }
+
+    /// Writes `heal: all` into this and every later configuration, so that renew undoes a stop.
+    pub fn heal_all(&self) {
+        self.heals_all.set(true);
+        if self.root().join("renew.json").exists() {
+            self.amend_config(|config| config["defaults"]["heal"] = json!("all"));
+        }
     }
 
     /// Configures one service, `app`, without rollback.

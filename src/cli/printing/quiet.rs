@@ -96,7 +96,10 @@ fn compare(
     for (key, entry) in before {
         let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
         let checked = has_begun && key.starts_with('~') && is_own
-            || report.services.iter().any(|it| [&it.name, &health_key(&it.name)].contains(&key));
+            || report
+                .services
+                .iter()
+                .any(|it| it.name == *key || watched(&it.name).iter().any(|(_, own)| own == key));
         let is_open = ledger.iter().any(|it| it.concern == Concern::Service(key.clone()));
         if checked && !is_open && !found.contains_key(key) {
             after.remove(key);
@@ -205,14 +208,19 @@ fn watched_problems<'a>(
             Some((format!("~{}", name.replace(' ', "_")), "renew", open))
         }
         concern => {
-            let run = report.services.iter().find(|it| *concern == Concern::of_health(&it.name))?;
-            Some((health_key(&run.name), run.name.as_str(), open))
+            let run = report.services.iter().find(|it| concern.service() == Some(&it.name))?;
+            let (_, key) = watched(&run.name).into_iter().find(|(own, _)| own == concern)?;
+            Some((key, run.name.as_str(), open))
         }
     })
 }
 
-fn health_key(service: &str) -> String {
-    format!("{service}:health")
+/// What is watched of a service, each with its key.
+fn watched(service: &str) -> [(Concern, String); 2] {
+    [
+        (Concern::of_health(service), format!("{service}:health")),
+        (Concern::of_stops(service), format!("{service}:stops")),
+    ]
 }
 
 /// Returns true if a mail has `said` the latest news of a problem that is `open` in the ledger. That does not

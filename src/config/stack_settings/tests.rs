@@ -69,8 +69,8 @@ fn a_written_entry_wins_then_the_stack_then_the_defaults() {
         [both.for_compose_service("web").drain.time, both.verify.soak, both.verify.probation];
     assert_eq!(times.map(|it| it.as_secs()), [2, 3, 7]);
     for (entry, heal) in [
-        (json!({"stack_settings": false}), Heal::All),
-        (json!({"contained": {}}), Heal::All),
+        (json!({"stack_settings": false}), Heal::Faults),
+        (json!({"contained": {}}), Heal::Faults),
         (json!({"contained": {}, "stack_settings": true}), Heal::Nothing),
     ] {
         assert_eq!(service(&json!({}), entry).with_settings(&blocks).policy.planner.heal, heal);
@@ -83,7 +83,7 @@ fn the_settings_of_one_stack_leave_the_others_alone() {
     let both = service(&json!({}), json!({})).with_settings(&[own]);
     assert_eq!(
         ["web", "db"].map(|name| both.for_compose_service(name).planner.heal),
-        [Heal::Nothing, Heal::All]
+        [Heal::Nothing, Heal::Faults]
     );
 }
 

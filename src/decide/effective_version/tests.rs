@@ -61,6 +61,7 @@ fn all_facts() -> Vec<(Fact, Effect)> {
         Why::Down,
         Why::Approval(text()),
         Why::Tool(StopTool::Backup, text()),
+        Why::Stop(text()),
         Why::NeededBy(text()),
         Why::Dependency(text()),
     ];

@@ -52,6 +52,8 @@ pub(crate) enum Why {
     Repaired,
     /// A tool has stopped this compose service.
     Tool(StopTool, String),
+    /// A person has stopped this compose service, or taken it down.
+    Stop(String),
     /// Git removes it, but the release of this compose service still needs it.
     NeededBy(String),
     /// It has a tie to this compose service, whose image cannot be pulled.
@@ -142,6 +144,7 @@ impl fmt::Display for Why {
                 "git or its tag brings another version, since somebody has replaced its container by hand"
             ),
             Why::Tool(tool, name) => write!(out, "{tool} starts {name}"),
+            Why::Stop(name) => write!(out, "{name}, which was stopped on purpose, runs again"),
             Why::NeededBy(name) => write!(out, "{name}, which needs it, has changed"),
             Why::MissingImage(name) => write!(out, "the image of {name} can be pulled"),
             Why::Dependency(name) => write!(out, "{name} works with the new image"),

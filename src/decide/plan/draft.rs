@@ -10,6 +10,7 @@ use super::key::ServiceKey;
 use super::mounts::MountSource;
 use super::stop_tool::StopTool;
 use super::types::{ContainerFact, Desired, Memory, Observed, Orphans, Renamed};
+use crate::decide::next_command::start_advice;
 
 /// The actions that would be taken if nothing were refused.
 pub fn wanted(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
@@ -24,7 +25,11 @@ pub fn own_actions(desired: &Desired, memory: &Memory, observed: &Observed) -> V
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
             let key = ServiceKey::new(&stack.project, name);
-            actions.push(action_for(&key, service, memory, observed));
+            let mut action = action_for(&key, service, memory, observed);
+            if action.step == Step::Nothing && observed.stopped.contains_key(&key) {
+                action.detail += &format!("; {}", start_advice(&desired.service));
+            }
+            actions.push(action);
         }
     }
     actions

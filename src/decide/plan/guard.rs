@@ -15,7 +15,6 @@ use super::action::{Action, Reason, Step};
 use super::draft::wanted;
 use super::gist::Gist;
 use super::judge::action_for;
-use super::stop_tool::StopTool;
 use super::types::{Desired, Memory, Observed};
 use super::waits::at_rest;
 use crate::decide::next_command::NextCommand;
@@ -199,13 +198,14 @@ fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
 }
 
 /// Refuses the whole change of a network if a running compose service on it cannot be recreated,
-/// because the old network could not be removed. One in a backup needs that network to start again.
+/// because the old network could not be removed. One in maintenance needs that network to start again.
 fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, observed: &Observed) {
     let staying = actions.iter().find(|action| {
         is_on(action, network, desired)
             && action.step == Step::Nothing
             && (observed.is_up(&action.key())
-                || observed.suspended_by(&action.key()) == Some(StopTool::Backup))
+                || observed.is_in_maintenance(&action.key())
+                    && !observed.present(&action.key()).is_empty())
     });
     let Some(name) = staying.map(|action| action.compose_service.clone()) else { return };
     for action in actions.iter_mut().filter(|action| network.is_caused_by(action)) {

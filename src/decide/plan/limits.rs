@@ -1,6 +1,8 @@
 //! Limits actions to those that the policy allows. A cancelled action says in its detail what was
 //! wanted.
 
+use std::collections::BTreeSet;
+
 use super::action::{Action, Reason, Step};
 use super::gist::Gist;
 use super::policy::{Changes, Heal};
@@ -21,7 +23,7 @@ pub fn apply_heal(
     let heal = service.policy.heal;
     // `apply_suspension` explains a change that waits for a tool.
     let is_suspended = containers.iter().any(|c| c.suspended_by().is_some());
-    if heal == Heal::All || begun || is_suspended && !action.starts_again() {
+    if !heal.lets_rest() || begun || is_suspended && !action.starts_again() {
         return action;
     }
     let by_operator = containers.iter().filter(|c| matches!(c.state, ContainerState::Stopped(_)));
@@ -59,9 +61,44 @@ pub fn apply_heal(
     let by_whom = match heal {
         Heal::Crashed if reason == Reason::Missing => "removed by a person, ",
         Heal::Crashed => "stopped by a person, ",
-        Heal::All | Heal::Nothing => "",
+        Heal::Faults | Heal::All | Heal::Nothing => "",
     };
     action.detail = format!("{}; {by_whom}left alone: heal is {}", action.detail, heal.word());
+    action.cancel(reason);
+    action
+}
+
+/// Cancels an action on a compose service of which a person has `stopped` or removed these
+/// containers. A replica that exited by itself is still started, and one that git drops is removed.
+pub fn apply_stop(
+    mut action: Action,
+    service: &DesiredService,
+    past: Option<&ServiceMemory>,
+    stopped: Option<&BTreeSet<String>>,
+) -> Action {
+    let Some(stopped) = stopped else { return action };
+    let is_redeclared =
+        past.is_some_and(|it| it.definition != service.definition || it.files != service.files);
+    let (reason, is_change) = match action.step {
+        Step::Start if action.starts_again() => {
+            action.containers.retain(|id| !stopped.contains(id));
+            if action.starts_again() {
+                return action;
+            }
+            (Reason::Stopped, is_redeclared)
+        }
+        Step::Start => (Reason::Missing, is_redeclared),
+        Step::Recreate | Step::Signal => (Reason::Stopped, true),
+        Step::Nothing if action.reason == Reason::Files => (Reason::Stopped, true),
+        Step::Remove | Step::Nothing => return action,
+    };
+    let how = if reason == Reason::Missing { "taken down" } else { "stopped" };
+    if is_change {
+        let detail = format!("{how} on purpose; {}", action.wanted_in_detail());
+        action.explain(Gist::AwaitsStart, detail);
+    } else {
+        action.explain(Gist::Other, format!("{how} on purpose"));
+    }
     action.cancel(reason);
     action
 }

@@ -122,8 +122,11 @@ pub enum FilesAction {
 /// The containers that are started again when they are down.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Heal {
-    /// Every container that should run.
+    /// All but those that a person has stopped or taken down since the boot. It has no word in the
+    /// configuration file.
     #[default]
+    Faults,
+    /// Every container that should run.
     All,
     /// Containers that exited by themselves, not those that an operator stopped or removed.
     Crashed,
@@ -135,9 +138,15 @@ impl Heal {
     /// Every word of the configuration file, in the order of the documentation.
     pub const WORDS: &[&str] = &[Heal::All.word(), Heal::Crashed.word(), Heal::Nothing.word()];
 
+    /// Returns true if the owner has said that a container may stay down for good.
+    pub(crate) fn lets_rest(self) -> bool {
+        matches!(self, Heal::Crashed | Heal::Nothing)
+    }
+
     /// The word in the configuration file.
     pub const fn word(self) -> &'static str {
         match self {
+            Heal::Faults => "unwritten",
             Heal::All => "all",
             Heal::Crashed => "crashed",
             Heal::Nothing => "none",

@@ -281,6 +281,8 @@ pub struct Observed {
     pub begun: BTreeSet<ServiceKey>,
     /// Compose services that go back to old containers which have served throughout.
     pub never_stopped: BTreeSet<ServiceKey>,
+    /// Compose services that stay down since a person has stopped or removed them, each with those containers.
+    pub stopped: BTreeMap<ServiceKey, BTreeSet<String>>,
 }
 
 impl Observed {
@@ -314,6 +316,11 @@ impl Observed {
     /// The tool that keeps a container of the compose service stopped.
     pub(crate) fn suspended_by(&self, key: &ServiceKey) -> Option<StopTool> {
         self.containers_of(key).find_map(ContainerFact::suspended_by)
+    }
+
+    /// Returns true if a person or a backup has stopped the compose service, and will start it as it is.
+    pub(crate) fn is_in_maintenance(&self, key: &ServiceKey) -> bool {
+        self.stopped.contains_key(key) || self.suspended_by(key) == Some(StopTool::Backup)
     }
 
     /// Returns true if a container of the compose service is running or paused.

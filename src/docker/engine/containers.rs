@@ -32,7 +32,7 @@ use outgoing::Outgoing;
 /// Set on every container of a compose project.
 pub(super) const PROJECT: &str = "com.docker.compose.project";
 /// `True` on containers of `compose run`.
-const ONE_OFF: &str = "com.docker.compose.oneoff";
+pub(super) const ONE_OFF: &str = "com.docker.compose.oneoff";
 
 impl Container {
     /// Returns false for a container of `compose run` or of a hook.

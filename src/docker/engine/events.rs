@@ -125,7 +125,7 @@ pub(crate) enum Ending {
 }
 
 /// INT, QUIT and TERM (signal(7)), as the engine names them in a `kill` event.
-const ENDING_SIGNALS: [&str; 3] = ["2", "3", "15"];
+pub(super) const ENDING_SIGNALS: [&str; 3] = ["2", "3", "15"];
 const KILL_SIGNAL: &str = "9";
 
 /// Reads the end of the run of a container that began at `started`.

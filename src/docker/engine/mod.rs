@@ -12,6 +12,7 @@ mod events;
 pub(crate) mod fuzz;
 mod image_folder;
 mod pull;
+mod removals;
 mod resources;
 mod subscription;
 mod types;
@@ -39,6 +40,7 @@ pub(crate) use events::{
     trail,
 };
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
+pub(crate) use removals::{Removal, removals, was_pruned};
 pub(crate) use resources::ImageOrigin;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{

@@ -289,12 +289,22 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn started_at(&self) -> Result<Option<DateTime<Utc>>, EngineError> {
+        self.network_made_at("bridge")
+    }
+
+    /// Returns the time at which the engine first started on its present data, read from the network
+    /// `none`, which it makes once and keeps there. `None` without such a network.
+    pub(crate) fn installed_at(&self) -> Result<Option<DateTime<Utc>>, EngineError> {
+        self.network_made_at("none")
+    }
+
+    fn network_made_at(&self, name: &str) -> Result<Option<DateTime<Utc>>, EngineError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct Made {
             created: DateTime<Utc>,
         }
-        Ok(self.read_optional::<Made>("/networks/bridge")?.map(|bridge| bridge.created))
+        Ok(self.read_optional::<Made>(&format!("/networks/{name}"))?.map(|it| it.created))
     }
 
     /// Returns true if a volume has this name.

@@ -62,6 +62,16 @@ impl News<'_> {
         }
     }
 
+    /// Takes note of the `overdue` stops of a service.
+    pub(in crate::events) fn stops(&mut self, service: &str, overdue: Option<&Lasting>) {
+        let concern = Concern::of_stops(service);
+        match overdue {
+            Some(_) if self.open.iter().any(|it| it.concern == concern) => self.repeat(&concern),
+            Some(found) => self.begin(concern, found, "is still stopped"),
+            None => self.close(&concern, Ending::NoLongerStopped),
+        }
+    }
+
     /// Takes note of all `disks`.
     pub(in crate::events) fn disks(&mut self, disks: &[Disk]) {
         for concern in Vec::from_iter(self.open.iter().map(|it| it.concern.clone())) {

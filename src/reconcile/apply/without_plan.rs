@@ -12,6 +12,7 @@ use crate::docker::engine::{Container, Inspected, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::condition::{suspended_by, was_stopped_on_purpose};
 use crate::reconcile::observe::orphans::is_stopped_orphan;
+use crate::reconcile::observe::stops::Stops;
 use crate::reconcile::preflight::vanished;
 use crate::state::{Record, StateDir, pause};
 
@@ -19,7 +20,7 @@ use crate::state::{Record, StateDir, pause};
 /// record cannot be parsed.
 ///
 /// A container that exited with 0 and has no health check or restart policy may be a one-shot, and
-/// stays as it is. So does a container that another tool has stopped on purpose, as for a backup.
+/// stays as it is. So does a container that a person or a tool has stopped on purpose.
 pub fn start_stopped(
     clients: &Clients<'_>,
     state: &StateDir,
@@ -27,6 +28,8 @@ pub fn start_stopped(
 ) -> Result<(), Problem> {
     let (engine, record_text) = (clients.engine()?, state.record_text(service.name.as_str())?);
     let record = state.record(service.name.as_str()).ok();
+    let unreadable = Record::default();
+    let stops = Stops::new(clients, record.as_ref().unwrap_or(&unreadable));
     for container in engine.all_compose_containers()? {
         let policy = service.for_compose_service(&container.compose_service);
         let may_heal = policy.mode == Mode::Apply && policy.planner.heal != Heal::Nothing;
@@ -41,9 +44,14 @@ pub fn start_stopped(
         let is_known_crash = |record: &Record| {
             was_stopped_on_purpose(clients, &details, &record.stopped) == Ok(false)
         };
+        let is_wanted = match policy.planner.heal {
+            Heal::Faults => stops.of_exited(&container.key(), &details)?.is_none(),
+            Heal::All => true,
+            Heal::Crashed | Heal::Nothing => record.as_ref().is_some_and(is_known_crash),
+        };
         let no_recorded_stops = BTreeMap::new();
         if !is_finished_one_shot(&container, &details, record.as_ref())
-            && (policy.planner.heal == Heal::All || record.as_ref().is_some_and(is_known_crash))
+            && is_wanted
             && suspended_by(clients, &details, &no_recorded_stops)?.is_none()
             && vanished::of_container(engine, &container)?.is_empty()
         {

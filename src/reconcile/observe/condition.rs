@@ -11,10 +11,11 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::is_up_since;
 use crate::clients::Clients;
-use crate::decide::plan::{ContainerState, Desired, Heal, Lifetime, StopTool};
-use crate::docker::engine::{Container, Ending, Inspected, State, ending};
+use crate::decide::plan::{ContainerFact, ContainerState, Desired, Heal, Lifetime, StopTool};
+use crate::docker::engine::{Container, ContainerId, Ending, Inspected, State, ending};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
+use crate::state::record::stops::Stop;
 use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
 
 /// The longest time between the exit of a container and the engine's stop event.
@@ -38,6 +39,27 @@ pub(super) struct Notes {
     /// The containers that renew leaves down: a tool has stopped them, or they are completed
     /// one-shots that somebody ran again without success.
     pub left_down: Vec<LeftDown>,
+}
+
+impl Notes {
+    /// Notes the exits behind the `stops` of a person, and enters them into the `facts`.
+    pub fn add_stops(
+        &mut self,
+        clients: &Clients<'_>,
+        stops: &[Stop],
+        facts: &mut [ContainerFact],
+    ) -> Result<(), Problem> {
+        for fact in
+            facts.iter_mut().filter(|it| stops.iter().any(|stop| stop.containers.contains(&it.id)))
+        {
+            if let ContainerState::Exited(code) | ContainerState::Stopped(code) = fact.state {
+                fact.state = ContainerState::Stopped(code);
+                let seen = clients.engine()?.inspect(&ContainerId(fact.id.clone()))?;
+                self.stopped.extend(seen.and_then(|it| Some((it.id.0, it.finished_at?))));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the state of a container, and adds to `notes`. A container with compose's temporary name
@@ -99,12 +121,12 @@ pub(super) fn state_of(
     let heal = declared.map_or(Heal::All, |service| service.policy.heal);
     // Ask whether it was stopped on purpose only if that matters. It does for code 0, which is the
     // success of a one-shot and also a server's answer to `docker stop`. For other codes it does
-    // unless `heal` starts every container anyway.
-    let matters = code == 0 || heal != Heal::All;
+    // only if `heal` lets containers rest. With `heal` unwritten, `stops` has the last word.
+    let matters = code == 0 || heal.lets_rest();
     if !matters || !was_stopped_on_purpose(clients, &exited, &record.stopped)? {
         return Ok(ContainerState::Exited(code));
     }
-    if heal != Heal::All {
+    if heal.lets_rest() {
         notes.stopped.extend(stop);
     }
     Ok(ContainerState::Stopped(code))
@@ -159,6 +181,18 @@ pub fn was_stopped_on_purpose(
     inspected: &Inspected,
     recorded: &Stops,
 ) -> Result<bool, Problem> {
+    let looks_suspended =
+        |it: &Inspected| has_code_of_stop(it) && StopTool::of(&it.labels).is_some();
+    is_stop(clients, inspected, recorded, looks_suspended)
+}
+
+/// The same. An exit of which nothing else is known counts if it `looks_stopped`.
+pub(super) fn is_stop(
+    clients: &Clients<'_>,
+    inspected: &Inspected,
+    recorded: &Stops,
+    looks_stopped: impl Fn(&Inspected) -> bool,
+) -> Result<bool, Problem> {
     let (Some(started), Some(finished)) = (inspected.started_at, inspected.finished_at) else {
         return Ok(false);
     };
@@ -186,17 +220,16 @@ pub fn was_stopped_on_purpose(
         // The restart policy would have restarted a container that ended by itself.
         Ending::Forgotten if inspected.is_due_for_restart() => Ok(true),
         // An engine that shuts down stops containers too, and nobody starts those again.
-        Ending::Forgotten if looks_suspended(inspected) => is_up_since(engine, finished, now),
+        Ending::Forgotten if looks_stopped(inspected) => is_up_since(engine, finished, now),
         Ending::Forgotten => Ok(false),
     }
 }
 
-/// Returns true if a container has the label of a tool, and the exit code of a stop. Code 0 counts
-/// only for a server, since it is also the success of a one-shot.
-fn looks_suspended(exited: &Inspected) -> bool {
-    let obeyed = [KILLED, TERMINATED].contains(&exited.exit_code) && !exited.oom_killed
-        || exited.exit_code == 0 && is_server(exited);
-    obeyed && StopTool::of(&exited.labels).is_some()
+/// Returns true if a container has the exit code of a stop. Code 0 counts only for a server, since
+/// it is also the success of a one-shot.
+pub(super) fn has_code_of_stop(exited: &Inspected) -> bool {
+    [KILLED, TERMINATED].contains(&exited.exit_code) && !exited.oom_killed
+        || exited.exit_code == 0 && is_server(exited)
 }
 
 /// Returns true if a container has a health check or ports, and so is taken to be no one-shot.

@@ -31,6 +31,7 @@ pub(super) fn patience(
             // completes.
             let is_one_shot = declared.lifetime == Lifetime::OneShot;
             if record.service(&key).is_some_and(|past| !(is_one_shot && past.completed))
+                && record.stops().iter().all(|stop| stop.key != key)
                 && !is_in_backoff(DelayKey::Service(&key))
                 && !is_in_backoff(DelayKey::Image(&declared.image))
                 && lacks_a_replica(declared, states)
@@ -62,7 +63,7 @@ fn lacks_a_replica(
         }
     }
     match declared.policy.heal {
-        Heal::All => crashed > 0 || up < declared.replicas,
+        Heal::Faults | Heal::All => crashed > 0 || up < declared.replicas,
         Heal::Crashed => crashed > 0,
         Heal::Nothing => false,
     }

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::stops::Stops;
 use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use crate::clients::Clients;
 use crate::config::Config;
@@ -82,7 +83,7 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
 pub(crate) fn of_service<'c>(
     clients: &Clients<'_>,
     record: &Record,
-    containers: impl Iterator<Item = &'c Container>,
+    containers: impl Iterator<Item = &'c Container> + Clone,
     depth: Depth,
 ) -> Result<ServiceSight, Problem> {
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
@@ -90,15 +91,22 @@ pub(crate) fn of_service<'c>(
     // counts only while it runs.
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
     let mut sight = ServiceSight::default();
-    for container in containers.filter(|it| !is_spare(it) || it.state == State::Running) {
+    for container in containers.clone().filter(|it| !is_spare(it) || it.state == State::Running) {
         all.entry(container.key()).or_default().extend(examine(clients, record, container, depth)?);
         sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
         sight.waived.extend(waiver_of(record, container).map(|it| (container.key(), it)));
     }
     // Sum up each compose service.
+    let stops = Stops::new(clients, record);
     for (key, examined) in all {
-        let (released, of_each) =
+        let (released, mut of_each) =
             (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
+        let replicas = released.map_or(1, |released| released.replicas as usize);
+        if let Some(stop) = stops.of_watched(&key, containers.clone())? {
+            // What a person has taken down is stopped, and not down.
+            of_each.resize(replicas.max(of_each.len()), Health::Stopped);
+            sight.stops.push(stop);
+        }
         // A missing container is an incident only if the release had one. A one-shot whose
         // container a restore has removed (`is_undone`) is no incident.
         let had_container = released.is_some_and(|released| {
@@ -115,9 +123,7 @@ pub(crate) fn of_service<'c>(
         sight.incidents.extend(incidents.map(|incident| (key.clone(), incident)));
         let health = match released {
             Some(released) if released.completed && of_each.is_empty() => Health::Finished,
-            _ => {
-                Health::of_all(&of_each, released.map_or(1, |released| released.replicas as usize))
-            }
+            _ => Health::of_all(&of_each, replicas),
         };
         sight.health.insert(key, health);
     }

@@ -102,7 +102,9 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
         return Err(problem.clone());
     }
     let service = Arc::clone(&target.service);
-    let observation = target.observe(scope.with(&service), &record, &[].into())?;
+    let mut observation = target.observe(scope.with(&service), &record, &[].into())?;
+    // A person stops a container to move its data, and accepts the move before the start.
+    observation.observed.stopped.clear();
     // What could be refused includes overwriting a tracked file which a container has written.
     let memory = target.stacks.memory(&observation.record);
     let wanted_changes = wanted(&target.desired, &memory, &observation.observed);

@@ -60,6 +60,7 @@ use crate::reconcile::apply::{Apply, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::moved_data::{move_over, moves};
 use crate::reconcile::observe::engine_outage::OutageWatch;
+use crate::reconcile::observe::stops;
 use crate::reconcile::preflight::accepted;
 use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Recreation};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -343,6 +344,7 @@ fn store_attempt(
         &todo.unmoved,
         initial_state,
     );
+    stops::claim(&mut new_record, &todo.actions, &observation.observed, scope.now());
     // If this stack is about to be removed in favour of others, those are noted.
     succession::begin(&mut new_record, &plan.successors);
     // A consent to changed mounts (`renew accept`) is marked as used when git's version is created.

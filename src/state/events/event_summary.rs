@@ -102,6 +102,11 @@ impl Concern {
         Concern::Service(format!("{service}/health"))
     }
 
+    /// The stops on purpose in a service.
+    pub(crate) fn of_stops(service: &str) -> Concern {
+        Concern::Service(format!("{service}/stops"))
+    }
+
     /// The free space on the disk of a folder.
     pub(crate) fn of_disk(folder: &Path) -> Concern {
         Concern::Component(format!("{DISK}{}", folder.display()))

@@ -35,6 +35,7 @@ impl Standing {
             left: _,
             stopped: _,
             left_down: _,
+            look: _,
             local_url_answered: _,
             former_folders: _,
             opened: _,

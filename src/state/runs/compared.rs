@@ -51,7 +51,7 @@ pub(crate) struct Compared {
     /// The networks that a rollback has left otherwise than git declares them, as in `network default`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_networks: BTreeSet<String>,
-    /// The compose services that may stay stopped: they have no replicas, or `heal` respects a stop.
+    /// The compose services that may stay stopped: they have no replicas, or `heal` lets them rest.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_rest: BTreeSet<ServiceKey>,
     /// The image and compose hash of each container that the run has seen, and that is unlike the release.

@@ -102,6 +102,8 @@ kinds! {
     Leftover: Warning, Parts(of_stacks::leftovers);
     Down: Urgent, Parts(of_containers::down);
     Stopped: Warning, Parts(of_containers::stopped);
+    StoppedOnPurpose: Warning, Parts(of_containers::stopped_on_purpose);
+    StopOverdue: Urgent, Service(of_containers::overdue_stops);
     BackupOverdue: Urgent, Parts(of_containers::overdue_backups);
     StaysUnhealthy: Urgent, Service(of_containers::stays_unhealthy);
     WasUnhealthy: Warning, Service(of_containers::was_unhealthy);

@@ -6,9 +6,11 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::circumstances::Circumstances;
 use crate::answers::{ComposeAnswer, Incident, IncidentKind};
 use crate::decide::answers::Health;
+use crate::decide::next_command::start_advice;
 use crate::decide::plan::StopTool;
 use crate::events::{Lasting, OpenProblem};
 use crate::state::StoredKey::Known;
+use crate::state::record::stops::Stop;
 use crate::state::{LeftDown, Record};
 use crate::status::attention::Attention;
 use crate::status::host::HostStatus;
@@ -27,6 +29,32 @@ pub(super) fn down(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Atten
 pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
     let harmless = outages(service, at.status).filter(|it| can_wait(it, at.status));
     harmless.map(|outage| describe(service, &outage)).collect()
+}
+
+/// The stops that renew respects, as long as none is overdue.
+pub(super) fn stopped_on_purpose(
+    service: &ServiceStatus,
+    at: &Circumstances<'_>,
+) -> Vec<Attention> {
+    let describe = |stop: &Stop| {
+        let message = format!("{} was stopped on purpose, and stays down", stop.key.service);
+        service.attention("down", message, start_advice(&service.name)).began(stop.since)
+    };
+    let is_overdue = overdue_stops(service, at).is_some();
+    stops(service).iter().filter(|_| !is_overdue).map(describe).collect()
+}
+
+pub(super) fn overdue_stops(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+    let first = stops(service).iter().min_by_key(|stop| stop.since)?;
+    let names = stops(service).iter().map(|stop| stop.key.service.clone()).collect();
+    let (message, advice) = (Stop::describe_overdue(&names), start_advice(&service.name));
+    let is_overdue = first.overdue_at() <= at.status.at && service.paused.is_none();
+    is_overdue.then(|| service.attention(Stop::OVERDUE, message, advice).began(first.since))
+}
+
+/// The stops on purpose that the engine shows, or else those that the last run has found.
+fn stops(service: &ServiceStatus) -> &[Stop] {
+    service.answers.sight.as_ref().map_or(service.record.stops(), |sight| &sight.stops)
 }
 
 /// A container has stayed unhealthy, and still is or may be.
@@ -112,6 +140,7 @@ pub(super) fn is_known_to_run(service: &ServiceStatus, at: &Circumstances<'_>) -
     !at.have_runs_stopped
         && at.doubt().is_none()
         && !service.answers.is_ailing()
+        && stops(service).is_empty()
         && outages(service, at.status).next().is_none()
 }
 
@@ -141,14 +170,15 @@ fn is_overdue(entry: &LeftDown, at: DateTime<Utc>) -> bool {
     entry.stopped_by == Some(Known(StopTool::Backup)) && at - entry.since > BACKUP_MAX
 }
 
-/// The containers that should run and do not. The stop of a tool is no outage. A daemon heals at once, so
-/// beside it only the stops count that its last run has left alone.
+/// The containers that should run and do not. A stop that has a condition of its own is no outage. A daemon
+/// heals at once, so beside it only the stops count that its last run has left alone.
 fn outages(service: &ServiceStatus, host: &HostStatus) -> impl Iterator<Item = Incident> {
     use IncidentKind::{Exited, Suspended, Unhealthy};
     let mut all = Vec::from_iter(seen_now(service, host).into_iter().flatten().cloned());
     if host.live.is_some() && service.is_believed_to_run() {
         all.extend(recorded_stops(&service.record));
     }
+    all.retain(|it| stops(service).iter().all(|stop| stop.key.service != it.compose_service));
     all.into_iter()
         .filter(|it| !matches!(it.what, Exited { runs: true, .. } | Unhealthy | Suspended(_)))
 }
@@ -174,9 +204,14 @@ fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
     record.services().filter_map(|(key, known)| {
         let at = known.containers.iter().find_map(|id| record.stopped.get(id).copied())?;
         let by_tool = record.left_down.iter().any(|entry| entry.compose_service == key.service);
+        let is_respected = record.stops().iter().any(|stop| stop.key == key);
         let is_own = record.data.stopped.contains(&key);
         let what = if is_own { IncidentKind::StoppedForData } else { IncidentKind::Stopped };
-        (!by_tool).then_some(Incident { compose_service: key.service, what, at: Some(at) })
+        (!by_tool && !is_respected).then_some(Incident {
+            compose_service: key.service,
+            what,
+            at: Some(at),
+        })
     })
 }
 

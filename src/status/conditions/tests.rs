@@ -88,6 +88,9 @@ const CASES: &[Case] = &[
     (|it| { it.sees(Health::Down, IncidentKind::Gone); it.status.timer = Some("cron".to_owned()) },
         &[(Stopped, Warning), (BadHealth, Shown)]),
     (|it| { it.sees(Health::Down, IncidentKind::Gone); it.daemon(); }, &[(BadHealth, Shown)]),
+    (|it| it.stops_for(59), &[(StoppedOnPurpose, Warning)]),
+    (|it| it.stops_for(60), &[(StopOverdue, Urgent)]),
+    (|it| { it.stops_for(60); it.pause(Some(LONG_AGO)) }, &[(PausedForATime, Intended), (StoppedOnPurpose, Warning)]),
     (Host::hang, &[(StaysUnhealthy, Urgent), (BadHealth, Shown)]),
     (|it| { it.hang(); it.pause(Some(LONG_AGO)) }, &[(PausedForATime, Intended), (BadHealth, Shown)]),
     (|it| { it.hang(); it.shop().answers.sight = None }, &[(StaysUnhealthy, Urgent), (UnknownHealth, Shown)]),
@@ -190,6 +193,13 @@ impl Host {
 
     fn shop(&mut self) -> &mut ServiceStatus {
         &mut self.status.services[0]
+    }
+
+    fn stops_for(&mut self, minutes: i64) {
+        self.sees(Health::Stopped, IncidentKind::Gone);
+        let since = self.status.at - TimeDelta::minutes(minutes);
+        let stop = of(json!({ "key": web(), "containers": [], "since": since }));
+        self.shop().answers.sight.get_or_insert_default().stops.push(stop);
     }
 
     fn daemon(&mut self) -> &mut Live {

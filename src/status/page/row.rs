@@ -79,6 +79,7 @@ fn note(aside: Aside<'_>, answers: &ServiceAnswers) -> Option<String> {
         let text = match answer.detail(&answers.name) {
             Some(detail) if answer.git == AgainstGit::Failed => detail,
             Some(detail) => format!("{name}: {detail}"),
+            None if answer.is_stopped => format!("{name} was stopped on purpose"),
             None => answer.health.is_bad().then(|| format!("{name} is {}", answer.health))?,
         };
         Some((answer.git, answer.health, text))

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, getpgid, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
 
+use crate::sys::env::boot_id;
 use crate::sys::time::clock::Clock;
 
 /// A child process that was started with its own process group.
@@ -142,10 +143,6 @@ fn marked(path: &Path) -> Vec<Pid> {
     groups.sort_unstable_by_key(|pid| pid.as_raw_nonzero());
     groups.dedup();
     groups
-}
-
-fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
 fn start_ticks(pid: i32) -> Option<u64> {

@@ -109,6 +109,7 @@ fn a_built_image_that_fails_is_rolled_back_with_its_name() {
 fn the_service_that_builds_is_healed_meanwhile() {
     let Some(sandbox) = shop::running() else { return };
     sandbox.commit(&[("web/Dockerfile", &format!("{DOCKERFILE}RUN sleep 600\n"))], "Slow");
+    sandbox.heal_all();
     sandbox.docker(["stop", text(&sandbox.container("db"), "/Id")]);
     sandbox.forget_started();
     let sync = sandbox.start_renew(["sync"]);

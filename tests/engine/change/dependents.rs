@@ -348,6 +348,7 @@ fn dependents_are_restarted_after_their_parent_was_restarted_by_hand() {
 fn a_stopped_parent_is_started_before_its_dependents() {
     let Some(sandbox) = running(FAMILY) else { return };
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.docker(["stop", &before["x"][0]]);
     wait_until_stable(&sandbox, "pid");
     sandbox.plan_then_sync(0).assert_actions(

@@ -137,6 +137,7 @@ fn a_kernel_without_pidfd_open_still_gets_the_signal_past_the_engine() {
 fn a_stopped_container_is_started_and_sees_its_new_files() {
     let Some(sandbox) = readers(&json!({ "files_action": "signal:HUP" })) else { return };
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.docker(["stop", &before["reader"][0]]);
     sandbox.commit(&[("site/colour", "blue\n")], "Blue");
     sandbox.plan_then_sync(0).assert_actions(

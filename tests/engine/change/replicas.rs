@@ -140,6 +140,7 @@ fn a_stopped_replica_goes_first_and_a_killed_rollout_is_finished() {
     push(3, 0);
     sandbox.renew(["sync"]).expect(0);
     let (first, places) = (ids(&sandbox), names_and_volumes(&sandbox));
+    sandbox.heal_all();
     sandbox.docker(["stop", &first[2]]);
     push(3, 1);
     let sync = sandbox.start_renew(["sync"]);

@@ -70,6 +70,7 @@ fn the_current_release_is_healed_outside_a_window() {
         .replace("cache:1", "db:1");
     sandbox.commit(&[("compose.yaml", &next)], "Much is new");
     sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.heal_all();
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     let run = sandbox.plan_then_sync(0);
     run.assert_actions(
@@ -141,6 +142,7 @@ fn without_a_time_zone_no_window_is_open() {
     let before = sandbox.ids();
     app(&sandbox, true, &json!({}));
     sandbox.publish("web:1");
+    sandbox.heal_all();
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     let run = sandbox.renew_with(["sync", "--json"], &[("TZ", "Nowhere/Land")]).expect(1).json();
     assert_eq!(run["services"][0]["error"]["reason"], "time_zone");

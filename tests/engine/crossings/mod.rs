@@ -30,14 +30,16 @@ const SAMPLE: &str = "Settled:Secret:BesideDaemon Approval:GitTag:OtherUp TooNew
     SharedFile:File:Removed Quarantined:GitTag:Neighbour Held:MovedTag:Up \
     FailedRollback:Variable:Up Window:Build:Left Gate:File:LostState Backup:Variable:RenamedService \
     Job:AllData:Removed Download:MovedTag:Removed Window:File:TornFile \
-    Approval:StatelessBuild:Nothing ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed";
+    Approval:StatelessBuild:Nothing ApprovalInGit:MovedTag:LostState Quarantined:Overridden:Removed \
+    Stopped:GitTag:Removed";
 
 /// Further cells at known seams, which `make crossings` runs with every seed.
 const SEAMS: &str = "Window:MovedTag:Pull Approval:MovedTag:Up Approval:GitTag:RenewUp \
     Approval:GitTag:RenamedService Job:MovedTag:Removed Gate:GitTag:LostState Backup:Variable:Up \
     Window:Sealed:LostState SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
-    Window:MovedTag:RenamedService Refused:GitTag:Removed Script:StatelessBuild:RenamedService";
+    Window:MovedTag:RenamedService Refused:GitTag:Removed Script:StatelessBuild:RenamedService \
+    Stopped:File:Up Stopped:Variable:RenamedService Stopped:MovedTag:BesideDaemon";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

@@ -13,7 +13,7 @@ use crate::support::prerequisites::{installed_compose, newer_compose};
 use crate::support::{Running, Sandbox, text, wait_for};
 
 /// The commands of renew that end a wait.
-const REMEDIES: [&str; 5] = ["approve", "accept", "retry", "follow", "resume"];
+const REMEDIES: [&str; 6] = ["approve", "accept", "retry", "follow", "resume", "start"];
 
 pub fn run(cell: Cell) {
     let host = &mut Host::open(cell);
@@ -36,7 +36,9 @@ pub fn run(cell: Cell) {
     check_ledger(host, "the event");
     host.renew("sync");
     check_ledger(host, "the sync after the event");
-    if !matches!(cell.state, State::Backup | State::Paused | State::FailedRollback) {
+    if cell.state == State::Stopped {
+        host.check(host.version().is_none(), "what a person has stopped must stay so");
+    } else if !matches!(cell.state, State::Backup | State::Paused | State::FailedRollback) {
         host.check(host.version() == Some(OLD), "the old version must run meanwhile");
         // These protect a running container from any stop.
         let is_guarded = matches!(cell.state, State::Gate | State::Script | State::Lease);
@@ -127,7 +129,7 @@ fn begin_wait(host: &mut Host) {
             shell(sandbox, "chmod +x author/ask");
             host.set("pre_script", "ask");
         }
-        State::Backup => drop(shell(sandbox, "docker stop -t 30 SANDBOX-db-1")),
+        State::Backup | State::Stopped => drop(shell(sandbox, "docker stop -t 30 SANDBOX-db-1")),
         State::Paused => drop(host.renew("pause shop").expect(0)),
         State::Unresolved => host.stack["x-renew"] = json!({ "heal": "sometimes" }),
         State::Preflight => {
@@ -203,8 +205,10 @@ fn let_happen(host: &mut Host) {
         Event::Left => drop(host.renew("leave").expect(0)),
         Event::BesideDaemon => drop(host.renew("sync")),
     }
-    // `up` has started the container, and the backup goes on.
-    if host.cell.state == State::Backup {
+    // `up` has started the container, and the backup or the person's work goes on.
+    if matches!(host.cell.state, State::Backup | State::Stopped)
+        && host.cell.event != Event::Removed
+    {
         host.starts();
         shell(&host.sandbox, "docker stop -t 30 SANDBOX-db-1");
     }
@@ -241,7 +245,7 @@ fn end_wait(host: &mut Host) {
             host.renew(&format!("retry {}", host.folder));
         }
         State::ApprovalInGit => return approve_by_commit(host),
-        State::Approval | State::Paused | State::Refused | State::Held => {}
+        State::Approval | State::Stopped | State::Paused | State::Refused | State::Held => {}
     }
     for _ in 0..3 {
         host.renew("sync");
@@ -250,7 +254,8 @@ fn end_wait(host: &mut Host) {
         }
         let status = host.renew("status").stdout.split_whitespace().collect::<Vec<_>>().join(" ");
         let mut advice = status.split('`').filter_map(|quoted| quoted.strip_prefix("renew "));
-        if let Some(command) = advice.find(|line| REMEDIES.iter().any(|verb| line.contains(verb))) {
+        if let Some(command) = advice.find(|line| line.split(' ').any(|it| REMEDIES.contains(&it)))
+        {
             host.renew(command);
         }
     }

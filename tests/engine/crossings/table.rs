@@ -41,6 +41,8 @@ axis! {
         Script,
         /// A backup tool has stopped the container.
         Backup,
+        /// A person has stopped it.
+        Stopped,
         Paused,
         /// The commit also has a mistake in `x-renew`.
         Unresolved,
@@ -113,6 +115,7 @@ impl State {
             State::Gate | State::Refused => &["Refusal"],
             State::Script => &["Script"],
             State::Backup => &["Tool"],
+            State::Stopped => &["Stop"],
             State::Paused => &["Pause"],
             State::Unresolved => &["Unusable", "Resolve"],
             State::Preflight | State::NoSnapshot => &["Preflight", "Obstacle", "Down"],
@@ -205,6 +208,9 @@ impl Cell {
             (State::Backup, Event::LostState) if change == Change::Sealed => {
                 "the stopped container cannot start without its old plain text"
             }
+            (State::Stopped, Event::LostState | Event::Left) => {
+                "without the record, only the engine's short memory tells of the stop"
+            }
             (Gate | Script | State::Backup, Event::Removed) => {
                 "these protect a container, and end with it"
             }
@@ -212,7 +218,9 @@ impl Cell {
             (State::Download, Event::RenamedService | Event::RenamedFolder) => {
                 "that commit has not arrived either"
             }
-            (State::Backup, Event::TornFile) => "a stopped container starts on no file",
+            (State::Backup | State::Stopped, Event::TornFile) => {
+                "a stopped container starts on no file"
+            }
             (Refused, Event::RenamedService) => "the data guard compares mounts under one name",
             (Paused, Event::Pull) if change == Change::MovedTag => "no run sees that pull",
             (Paused, Event::RenewUp) if change == Change::Secret => {

@@ -172,7 +172,7 @@ fn a_rollback_keeps_the_data_in_a_folder_that_was_renamed() {
         .and_then(|()| fs::rename(&old, &new))
         .expect("a move");
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.renew(["sync"]).expect(2);
+    sandbox.renew(["start", "app"]).expect(2);
     let db = sandbox.container("db");
     assert_eq!(db["State"]["Running"], true);
     assert!(db["Mounts"].to_string().contains("apps/app/files") && !old.exists(), "{db}");
@@ -234,6 +234,7 @@ fn a_rollback_keeps_an_accepted_move_of_the_data() {
     shop.configure(json!({}));
     shop.push(&stack(&shop, "2-bad"));
     shop.renew("sync --json").expect(3).shows(&["mount_moved"]);
+    sandbox.heal_all();
     sandbox.docker(["stop", &sandbox.ids()["web"][0]]);
     fs::rename(sandbox.host.join("old"), sandbox.host.join("data")).expect("a move");
     shop.renew("accept app").expect(0);

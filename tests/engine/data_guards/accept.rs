@@ -184,6 +184,7 @@ fn a_sync_killed_while_recreating_a_network_is_resumed() {
 fn a_removed_network_is_recreated() {
     let Some(sandbox) = running() else { return };
     let before = sandbox.ids();
+    sandbox.heal_all();
     for service in ["web", "db", "cache"] {
         sandbox.docker(["stop", "-t", "1", &before[service][0]]);
     }

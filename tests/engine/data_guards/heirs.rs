@@ -75,6 +75,7 @@ fn a_rename_waits_with_its_client_until_a_commit_accepts_it() {
         assert_eq!(sandbox.ids(), before);
         assert_eq!(running_now(&sandbox), ["one-db", "one-web", "two-side"]);
     }
+    sandbox.heal_all();
     sandbox.docker(["stop", &before["db"][0]]);
     sandbox.renew(["sync"]).expect(3);
     assert_eq!(sandbox.ids(), before);

@@ -152,6 +152,7 @@ fn the_current_release_is_healed_while_its_change_is_refused() {
     let renamed = DATA.replace("- data:/data", "- other:/data").replace("  data:\n", "  other:\n");
     sandbox.refuses(&renamed.replace("db:1", "db:2"), &["mount_moved: /data is"]);
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     sandbox
         .plan_then_sync(3)
@@ -287,6 +288,7 @@ fn a_project_of_another_checkout_is_refused_until_it_is_accepted() {
             "/files is ",
         ],
     );
+    sandbox.heal_all();
     // A stopped container is started while the change is refused.
     sandbox.docker(["stop", "-t", "0", &before["web"][0]]);
     sandbox.plan_then_sync(3).assert_actions("db none refused\n web start stopped");

@@ -41,6 +41,7 @@ fn the_old_image_is_healed_while_a_moved_tag_is_refused() {
     let Some(sandbox) = running("latest") else { return };
     let before = sandbox.ids();
     sandbox.publish_with_volume("db:latest", "/var/db");
+    sandbox.heal_all();
     sandbox.docker(["stop", &before["db"][0]]);
     let run = sandbox.renew(["sync", "--json"]).expect(3).json();
     assert!(text(&run, "/services/0/actions/0/detail").contains("mount_moved"), "{run:#}");

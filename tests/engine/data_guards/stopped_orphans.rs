@@ -254,6 +254,7 @@ fn one_that_the_old_version_needs_stays_in_its_release_and_is_healed() {
     sandbox.renew(["sync"]).expect(2);
     sandbox.renew(["sync"]).expect(2);
     assert_back(&sandbox);
+    sandbox.heal_all();
     sandbox.docker(["stop", &sandbox.ids()["db"][0]]);
     sandbox.renew(["sync"]).expect(2);
     assert_back(&sandbox);

@@ -60,6 +60,7 @@ fn waits_for_its_share(sandbox: &Sandbox, share: &Share, mount: &str, rest: &str
     );
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["web"]);
+    sandbox.heal_all();
     for down in [&["stop"][..], &["rm", "-f"]] {
         sandbox.docker([down, &[&before["web"][0]]].concat());
         let run = sandbox.plan_then_sync(2);
@@ -110,6 +111,7 @@ fn a_stopped_container_is_started_once_its_share_is_back() {
     let mount = format!("'{}:/photos:ro'", share.0.display());
     sandbox.commit(&[("compose.yaml", &web(1, &mount, ""))], "Begin");
     sandbox.renew(["sync"]).expect(0);
+    sandbox.heal_all();
     sandbox.docker(["stop", &sandbox.ids()["web"][0]]);
     share.leave();
     for _ in 0..2 {

@@ -31,6 +31,7 @@ fn an_untracked_override_counts_once_containers_were_made_with_it() {
     sandbox.only_changed(&before, &[]);
     assert_eq!(sandbox.status_warnings(), "[]");
 
+    sandbox.heal_all();
     sandbox.wiki_by_hand("down");
     sandbox.plan_then_sync(0);
     assert!(sandbox.has_env("wiki", "LEVEL=2"));

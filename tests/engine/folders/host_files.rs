@@ -169,6 +169,7 @@ fn each_value_of_compose_file_needs_containers_made_with_it() {
         sandbox.all_warn("the COMPOSE_FILE of apps/wiki/.env is not used");
         sandbox.wiki_by_hand("up -d");
         sandbox.plan_then_sync(0);
+        sandbox.heal_all();
         sandbox.wiki_by_hand("down");
         sandbox.plan_then_sync(0);
         assert!(sandbox.has_env("wiki", &format!("LEVEL={value}")));

@@ -71,6 +71,7 @@ fn a_removal_obeys_window_pause_mode_and_gate() {
         assert!(sandbox.host.join("apps/a/compose.yaml").exists(), "{key}");
         if key == "windows" {
             sandbox.renew(["status"]).shows(&["sync a --now"]);
+            sandbox.heal_all();
             sandbox.docker(["stop", &before["a"][0]]);
             sandbox.renew(["sync"]).expect(0);
             sandbox.runs(&["a", "b"]);
@@ -100,6 +101,7 @@ fn nothing_is_removed_for_a_broken_file_or_another_selection() {
     let before = sandbox.ids();
     for file in ["apps/a/compose.yaml", "apps/a/compose.override.yaml"] {
         sandbox.commit(&[(file, "services: [")], "Break it");
+        sandbox.heal_all();
         sandbox.docker(["stop", &before["a"][0]]);
         sandbox.plan_then_sync(1).result("a", "failed").result("b", "ok");
         sandbox.runs(&["a"]);

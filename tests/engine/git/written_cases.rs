@@ -49,6 +49,7 @@ fn a_takeover_asks_if_git_has_changed_one_meanwhile() {
     for is_down in [false, true] {
         let Some(sandbox) = started_by_hand() else { return };
         if is_down {
+            sandbox.heal_all();
             sandbox.compose(["down"]);
         }
         sandbox.commit(&[("acme.json", "{}")], "Another placeholder");

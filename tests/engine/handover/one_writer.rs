@@ -170,6 +170,7 @@ fn a_stop_of_an_orphan_is_not_enough_and_those_that_share_never_wait() {
 
     push(&sandbox, json!({}), json!({ "sharer": changed, "taker": inside }));
     sandbox.plan_then_sync(2).trouble().says("not_reached", &["db of old"], "rm -sf db");
+    sandbox.heal_all();
     sandbox.docker(["stop", text(&sandbox.container("db"), "/Id")]);
     sandbox.plan_then_sync(2);
     assert_waits_for_person(&sandbox);

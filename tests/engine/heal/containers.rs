@@ -5,9 +5,10 @@ use serde_json::json;
 use crate::{THREE, three_pushed, three_running};
 
 #[test]
-fn a_stopped_container_is_started_again() {
+fn under_heal_all_a_stopped_container_is_started_again() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.docker(["stop", &before["db"][0]]);
     let run = sandbox.plan_then_sync(0);
     run.assert_actions(
@@ -81,6 +82,7 @@ fn a_removed_container_is_recreated() {
 #[test]
 fn a_removed_network_comes_back_with_its_stack() {
     let Some(sandbox) = three_running() else { return };
+    sandbox.heal_all();
     sandbox.compose(["down"]);
     assert!(sandbox.ids().is_empty());
     sandbox.plan_then_sync(0).assert_actions(

@@ -50,6 +50,7 @@ fn a_container_that_lost_a_network_is_recreated() {
     sandbox.only_changed(&before, &["web"]);
     assert_eq!(networks_of(&sandbox, "web"), "_default _status");
     sandbox.settled();
+    sandbox.heal_all();
     // A stopped container is not started without its networks, and a running one may have lost all of them.
     sandbox.docker(["stop", "-t", "0", &web]);
     sandbox.docker(["network", "disconnect", &own, &web]);
@@ -111,6 +112,7 @@ fn the_container_that_took_a_fixed_address_is_named() {
         sandbox.docker(["network", "disconnect", &network, &db]);
         sandbox.docker(["network", "connect", "--ip", address, &network, &db]);
     };
+    sandbox.heal_all();
     sandbox.docker(["stop", "-t", "0", &web]);
     db_gets(&format!("{net}.2"));
     for _ in 0..2 {

@@ -22,9 +22,10 @@ fn stack(services: &[(&str, &str)]) -> String {
     format!("services:\n{}", lines.collect::<String>())
 }
 
-/// Deploys a stack under this `heal`.
+/// Deploys a stack under this `heal`, which is unwritten if it is empty.
 fn deploy(sandbox: &Sandbox, heal: &str, stack: &str) {
     sandbox.publish("web:1");
+    let heal = Some(heal).filter(|it| !it.is_empty());
     sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"], "heal": heal }]));
     sandbox.commit(&[("compose.yaml", stack)], "A stack");
     sandbox.renew(["sync"]).expect(0);
@@ -285,4 +286,167 @@ fn a_completed_one_shot_that_fails_when_restarted_by_hand_is_reported_and_not_re
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).assert_actions("job recreate image");
     assert_eq!(warnings(), json!([]));
+}
+
+/// The compose services that have a running container.
+fn running(sandbox: &Sandbox) -> Vec<String> {
+    let (mut names, down) = (Vec::from_iter(sandbox.ids().into_keys()), down(sandbox));
+    names.retain(|name| !down.contains(name));
+    names
+}
+
+/// Syncs as after a reboot, of which renew learns from the kernel.
+fn sync_in_another_boot(sandbox: &Sandbox) {
+    sandbox.write("boot_id", "another\n");
+    sandbox.write("uptime", "0.00 0.00\n");
+    let mounts = "mount --bind $0/boot_id /proc/sys/kernel/random/boot_id; mount --bind $0/uptime /proc/uptime";
+    let script =
+        format!("unshare -m sh -ec '{mounts}; exec \"$@\"' {} \"$@\"", sandbox.root().display());
+    sandbox.renew_by_shell(&script, ["sync"]).expect(0);
+}
+
+#[test]
+fn a_stop_outlasts_the_engines_events_and_its_restart_but_no_reboot_and_no_wipe() {
+    let Some(mut sandbox) = Sandbox::open() else { return };
+    sandbox.on_a_small_engine(512);
+    let keys = format!("network_mode: none, {RUNS_END_FILE}");
+    sandbox.publish("web:1");
+    sandbox.config(json!([{ "name": "app", "compose_files": ["compose.yaml"] }]));
+    sandbox.amend_config(|config| config["disk_floor"] = json!("0"));
+    let services = stack(&["crashed", "gone", "plain", "stopped"].map(|name| (name, &*keys)));
+    sandbox.commit(&[("compose.yaml", &services)], "A stack");
+    sandbox.renew(["sync"]).expect(0);
+    let take_down = |name| {
+        docker_on(&sandbox, "stop", &[name]);
+        docker_on(&sandbox, "rm", &[name]);
+    };
+    take_down("gone");
+    docker_on(&sandbox, "stop", &["stopped"]);
+    end_with(&sandbox, "crashed", "exit 3");
+    wait_until_exited(&sandbox, "crashed");
+    let forgetful = engine_with(&sandbox, "/events?".into(), String::new());
+    sandbox.renew_with(["sync"], &[("DOCKER_HOST", &forgetful)]).expect(0);
+    assert_eq!(running(&sandbox), ["crashed", "plain"]);
+
+    // An engine that shuts down stops containers too.
+    let engine = sandbox.own_engine();
+    engine.end(Signal::TERM);
+    engine.start();
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(running(&sandbox), ["crashed", "plain"]);
+
+    // A removal that no run has seen before the boot is healed too.
+    take_down("plain");
+    sync_in_another_boot(&sandbox);
+    assert_eq!(running(&sandbox).len(), 4);
+
+    sandbox.renew(["sync"]).expect(0);
+    take_down("gone");
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(running(&sandbox).len(), 3);
+    engine.end(Signal::TERM);
+    sandbox.renew_by_shell(&format!("rm -rf {}/engine/data/*", sandbox.root().display()), []);
+    engine.start();
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(running(&sandbox).len(), 4);
+}
+
+#[test]
+fn a_prune_heals_what_had_crashed_or_slept_and_not_what_a_person_had_stopped() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = stack(&[
+        ("asleep", SABLIER),
+        ("crashed", RUNS_END_FILE),
+        ("dozing", SABLIER),
+        ("forced", "restart: always"),
+        ("job", "command: [sh, -c, ':']"),
+        ("stopped", "restart: always"),
+    ]);
+    deploy(&sandbox, "", &services);
+    wait_until_exited(&sandbox, "job");
+    docker_on(&sandbox, "stop", &["asleep"]);
+    sandbox.renew(["sync"]).expect(0);
+    end_with(&sandbox, "crashed", "exit 3");
+    docker_on(&sandbox, "stop", &["dozing", "stopped"]);
+    wait_until_exited(&sandbox, "crashed");
+    sandbox.docker(["rm", "-f", &sandbox.ids()["forced"][0]]);
+    let own = format!("label=com.docker.compose.project={}", sandbox.id);
+    sandbox.docker(["container", "prune", "-f", "--filter", &own]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(
+        Vec::from_iter(sandbox.ids().into_keys()),
+        ["asleep", "crashed", "dozing", "forced"]
+    );
+    assert!(down(&sandbox).is_empty());
+}
+
+#[test]
+fn a_commit_starts_only_a_container_that_was_failing_when_it_was_stopped() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let check = "healthcheck: {test: 'test ! -e /sick', interval: 1s, retries: 1}";
+    let services = |level: usize| {
+        let keys = format!("restart: always, {check}, environment: [LEVEL={level}]");
+        stack(&[("sick", &keys), ("well", &keys)])
+    };
+    deploy(&sandbox, "", &services(0));
+    sandbox.amend_config(|config| config["defaults"]["verify"]["probation"] = json!("0s"));
+    for (level, command) in [(2, "stop"), (4, "down")] {
+        sandbox.commit(&[("compose.yaml", &services(level - 1))], "No probation");
+        sandbox.renew(["start", "app"]).expect(0);
+        sandbox.trigger(&sandbox.ids()["sick"][0], ": >/sick");
+        wait_for("a failed check", 60, || {
+            (sandbox.container("sick")["State"]["Health"]["Status"] == "unhealthy").then_some(())
+        });
+        sandbox.compose([command]);
+        // A moved tag is nobody's fix.
+        sandbox.publish("web:1");
+        sandbox.renew(["sync"]).expect(0);
+        assert!(running(&sandbox).is_empty(), "{command}");
+        sandbox.commit(&[("compose.yaml", &services(level))], "A fix");
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!(running(&sandbox), ["sick"], "{command}");
+    }
+}
+
+#[test]
+fn a_stop_of_an_hour_needs_a_human_and_is_told_once() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    deploy(&sandbox, "", &stack(&[("db", "restart: always"), ("web", "restart: always")]));
+    sandbox.compose(["down"]);
+    sandbox.renew(["sync"]).expect(0);
+    let told = |key: &str| {
+        let events = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
+        events.matches(&format!(r#""{key}":"stop_overdue""#)).count()
+    };
+    for (minutes, code, n_notices) in [(59, 0, 0), (61, 2, 1), (200, 2, 1)] {
+        let mut record = sandbox.record();
+        for stop in record["look"]["stops"].as_array_mut().expect("stops") {
+            stop["since"] = json!(Utc::now() - TimeDelta::minutes(minutes));
+        }
+        sandbox.store_record(&record);
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.renew(["status", "--check"]).expect(code).shows(&["`renew start app`"]);
+        assert_eq!(told("reason"), n_notices, "after {minutes} minutes");
+    }
+    assert!(sandbox.ids().is_empty());
+    sandbox.renew(["start", "app"]).expect(0);
+    sandbox.renew(["status", "--check"]).expect(0).shows(&["Nothing needs a human"]);
+    assert_eq!(told("closes"), 1);
+}
+
+#[test]
+fn the_stop_of_a_killed_run_is_no_stop_by_a_person() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let services = |level: u8| {
+        let changing = format!("restart: always, environment: [LEVEL={level}]");
+        stack(&[("removed", &changing), ("resting", "restart: always"), ("stopped", &changing)])
+    };
+    deploy(&sandbox, "", &services(1));
+    sandbox.commit(&[("compose.yaml", &services(2))], "A change");
+    sandbox.kill_before_up(["sync"]);
+    // The killed compose has got this far with the first two.
+    docker_on(&sandbox, "stop", &["removed", "stopped", "resting"]);
+    docker_on(&sandbox, "rm", &["removed"]);
+    sandbox.renew(["sync"]).expect(0);
+    assert_eq!(running(&sandbox), ["removed", "stopped"]);
 }

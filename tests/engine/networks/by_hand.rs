@@ -73,6 +73,7 @@ fn a_network_mode_that_the_old_container_had_too_drops_nothing() {
 #[test]
 fn a_network_that_is_gone_is_dropped_with_a_notice() {
     let Some(sandbox) = joined(json!({}), &[]) else { return };
+    sandbox.heal_all();
     docker(&sandbox, "stop SANDBOX-web-1");
     docker(&sandbox, "network rm SANDBOX-edge");
     assert_loss(&sandbox, "does not exist");
@@ -82,6 +83,7 @@ fn a_network_that_is_gone_is_dropped_with_a_notice() {
 #[test]
 fn an_address_that_the_network_no_longer_has_does_not_keep_the_container_down() {
     let Some(sandbox) = joined(json!({}), &[]) else { return };
+    sandbox.heal_all();
     docker(&sandbox, "stop SANDBOX-web-1");
     docker(&sandbox, "network rm SANDBOX-edge");
     docker(&sandbox, &format!("network create --subnet {}.0/24 SANDBOX-edge", subnet(&sandbox, 1)));

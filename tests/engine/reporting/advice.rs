@@ -60,6 +60,7 @@ fn a_sleeping_container_works_and_a_mounted_database_is_not_lost() {
     let doctor = sandbox.renew(["doctor"]);
     assert!(!doctor.stdout.contains("outside every mount"), "{doctor}");
 
+    sandbox.heal_all();
     on_web(&sandbox, "stop");
     sandbox.commit(&[("README.md", "news")], "Say more");
     sandbox.renew(["sync"]).expect(0);

@@ -133,6 +133,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     assert!(why.stdout.lines().all(|line| line.chars().count() <= 80), "{why}");
 
     let ids = sandbox.ids();
+    sandbox.heal_all();
     sandbox.docker(["kill", &ids["web"][0]]);
     sandbox.docker(["stop", "-t", "1", &ids["cache"][0]]);
     sandbox.docker(["rm", "-f", &ids["db"][0]]);

@@ -81,6 +81,7 @@ fn a_container_that_was_taken_over_is_healed_onto_its_own_data() {
     );
     sandbox.shell_in("web", "for place in a b c; do echo $place >/$place/row; done");
     sandbox.renew(["sync"]).expect(0);
+    sandbox.heal_all();
     let is_healed = |result| {
         sandbox.compose(["down"]);
         sandbox.plan_then_sync(0).result("app", result);

@@ -83,6 +83,7 @@ fn a_container_that_was_taken_over_keeps_its_plain_values() {
     let plan = sandbox.renew(["plan"]).expect(0);
     assert!(plan.stdout.contains("db.env"), "{plan}");
     sandbox.renew(["sync"]).expect(0);
+    sandbox.heal_all();
     sandbox.docker(["stop", &sandbox.ids()["db"][0]]);
     sandbox.plan_then_sync(0).assert_actions("db start stopped\n web none settled");
     let heals = |down: &[&str]| {

@@ -226,6 +226,7 @@ fn a_failure_to_decrypt_changes_nothing_and_healing_goes_on() {
     ] {
         app["decrypt_command"] = command;
         sandbox.config(json!([app]));
+        sandbox.heal_all();
         sandbox.docker(["stop", &before["db"][0]]);
         let run = sandbox.plan_then_sync(1);
         run.trouble().says("decrypt_command", &["app/db.env", expected], "until then");

@@ -58,6 +58,7 @@ fn rotates_and_survives_a_lost_key(sandbox: &Sandbox, encrypt: &str, decrypt: &[
     assert!(sandbox.has_env("web", "TOKEN=hunter3second"));
 
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.compose(["stop"]);
     for damage in [format!("mv {KEY} saved.key"), format!("age-keygen -o {KEY}")] {
         shell(sandbox, &damage);

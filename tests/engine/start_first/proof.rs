@@ -39,6 +39,7 @@ fn a_check_that_the_old_container_answers_proves_nothing() {
 #[test]
 fn a_change_that_compose_by_hand_has_disturbed_is_undone() {
     let Some(sandbox) = running("") else { return };
+    sandbox.heal_all();
     for (order, command) in
         [("start_first", "up -d"), ("together", "up -d --force-recreate"), ("start_first", "down")]
     {

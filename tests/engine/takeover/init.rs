@@ -51,7 +51,6 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
         ("site/compose.yaml", site),
         ("idle/compose.yaml", ONE),
         ("sync.sh", sync),
-        ("backup.sh", "#!/bin/sh\ndocker stop db; tar cf /tmp/db.tar data; docker start db\n"),
     ];
     sandbox.commit(&files, "More stacks");
     sandbox.host_pull();
@@ -73,7 +72,6 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
         "built or loaded here",
         "left out: idle/compose.yaml",
         "sync.sh deploys too",
-        "backup.sh stops containers",
         "\"heal\": \"crashed\"",
     ] {
         assert!(said.contains(note), "no `{note}` in {said}");
@@ -93,7 +91,7 @@ fn init_sets_observe_mode_where_a_first_sync_would_change_a_container() {
     sandbox.host_pull();
     shell(&sandbox, "WHO=0 docker compose -p SANDBOX-needy -f SANDBOX/needy/compose.yaml up -d");
     sandbox.compose(["up", "-d"]);
-    sandbox.compose(["stop", "cache"]);
+    sandbox.compose(["kill", "cache"]);
     sandbox.publish("web:1");
     let before = sandbox.ids();
     let (config, said) = init(&sandbox);

@@ -40,6 +40,7 @@ fn a_manual_stop_or_restart_in_probation_causes_no_rollback() {
     sandbox.commit(&[("compose.yaml", &FLAKY.replace("web:1", "web:2"))], "A good release");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.compose(["stop", "web"]);
     assert_eq!(sandbox.container("web")["State"]["ExitCode"], 1);
     let run = sandbox.renew(["sync", "--json"]).expect(0);
@@ -218,6 +219,7 @@ fn a_release_is_not_rolled_back_while_its_dependency_is_stopped() {
         sandbox.plan_then_sync(0);
     }
     let before = sandbox.ids();
+    sandbox.heal_all();
     sandbox.compose(["stop", "db"]);
     sandbox.write("flag/down", "");
     wait_for("an unhealthy web", 300, || {
@@ -251,6 +253,7 @@ fn an_unhealthy_release_is_excused_by_a_stopped_dependency_but_not_by_a_crashed_
     };
     sandbox.commit(&[("compose.yaml", &stack(0, 0))], "Begin");
     sandbox.plan_then_sync(0);
+    sandbox.heal_all();
     let ways: [(&[&str], bool, bool); 5] = [
         (&["stop", "db"], false, false),
         (&["pause", "db"], false, false),

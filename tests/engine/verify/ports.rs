@@ -102,6 +102,7 @@ fn ports_are_owed_without_a_container_and_without_a_record_of_them() {
     let web = &mut record["projects"][sandbox.fill("SANDBOX")]["services"]["web"];
     assert!(web["listened"].take().is_object());
     sandbox.store_record(&record);
+    sandbox.heal_all();
     for script in ["true", "false"] {
         push(&sandbox, script, "expose: [80]");
         sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "take the port out"]);
@@ -143,6 +144,7 @@ fn a_healed_container_without_its_port_keeps_no_dependent_down() {
     let stack = json!({ "services": { "web": web, "client": client } });
     sandbox.commit(&[("compose.yaml", &stack.to_string())], "Add a client");
     sandbox.renew(["sync"]).expect(0);
+    sandbox.heal_all();
     sandbox.compose(["down"]);
     std::fs::write(sandbox.host.join("data/deaf"), "").expect("a file");
     sandbox.renew(["sync", "--json"]).expect(2).shows(&["not_listening"]);

@@ -1,7 +1,7 @@
-//! Containers that a tool has stopped, and one-shots that somebody else started again.
+//! Containers that a tool or a person has stopped, and one-shots that somebody else started again.
 
 use super::{World, container, decide};
-use crate::decide::plan::ContainerState::{Exited, Rerun, Running, Suspended};
+use crate::decide::plan::ContainerState::{Exited, Rerun, Running, Stopped, Suspended};
 use crate::decide::plan::StopTool::{Backup, Sablier};
 use crate::decide::plan::{Heal, Lifetime, Orphans, ServiceKey};
 
@@ -16,7 +16,7 @@ fn a_suspended_container_is_neither_started_nor_replaced() {
         |w| w.observed.begun = [ServiceKey::new("p", "s")].into(),
     ];
     for (index, change) in changes.into_iter().enumerate() {
-        for heal in [Heal::All, Heal::Crashed, Heal::Nothing] {
+        for heal in [Heal::Faults, Heal::All, Heal::Crashed, Heal::Nothing] {
             for tool in [Backup, Sablier] {
                 let decided = decide(|w| {
                     w.only(Suspended(tool), "new");
@@ -62,5 +62,27 @@ fn a_one_shot_that_failed_for_somebody_else_runs_again_only_for_a_new_target() {
             (w.service().lifetime, w.service().env) = (Lifetime::OneShot, Some(env.into()));
         });
         assert_eq!(decided, expected, "{image} {env}");
+    }
+}
+
+#[test]
+fn what_a_person_has_stopped_is_neither_started_nor_replaced() {
+    type Case = (fn(&mut World), &'static str);
+    let cases: [Case; 6] = [
+        (|_| {}, "none stopped"),
+        (|w| w.service().definition = "other".into(), "none stopped"),
+        (|w| w.observed.begun = [ServiceKey::new("p", "s")].into(), "none stopped"),
+        (|w| w.observed.containers.clear(), "none missing"),
+        (|w| w.observed.containers[0].id = "crashed".into(), "start stopped"),
+        (|w| w.service().replicas = 0, "remove config"),
+    ];
+    for (index, (change, expected)) in cases.into_iter().enumerate() {
+        let decided = decide(|w| {
+            w.only(Stopped(143), "new");
+            let ids = [w.observed.containers[0].id.clone()].into();
+            w.observed.stopped.insert(ServiceKey::new("p", "s"), ids);
+            change(w);
+        });
+        assert_eq!(decided, expected, "case {index}");
     }
 }

@@ -27,8 +27,7 @@ use crate::decide::answers::WaitsFor;
 use crate::decide::effective_version::{Decision, Why};
 use crate::decide::outcome::Gate;
 use crate::decide::plan::{
-    Action, Builder, Definition, Gist, Heal, Reason, ServiceKey, Step, StopTool, mark_unbuilt,
-    withholds,
+    Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, mark_unbuilt, withholds,
 };
 use crate::problem::foreign::engine::StatusText;
 use crate::problem::{Cause, Problem, Trouble};
@@ -119,11 +118,11 @@ impl Ending<'_> {
         let explains = |action: &Action| self.explains_error(action, positions.get(&action.key()));
         let unexplained = vetoes.error().filter(|_| !actions.iter().any(explains));
         // A compose service may be stopped without that being a fault if it has no replicas, if its
-        // `heal` setting respects a stop, or if sablier puts it to sleep.
+        // `heal` setting lets it rest, or if sablier puts it to sleep.
         let may_rest = |key: &&ServiceKey| {
             let mut tools = observation.containers_of(key).map(|it| StopTool::of(&it.labels));
             let declared = target.desired.service(key);
-            declared.is_some_and(|it| it.replicas == 0 || it.policy.heal != Heal::All)
+            declared.is_some_and(|it| it.replicas == 0 || it.policy.heal.lets_rest())
                 || tools.any(|tool| tool == Some(StopTool::Sablier))
         };
         let is_refused = |action: &&Action| {

@@ -239,7 +239,8 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
     let approval_id = plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
     let Observation { record, containers, .. } = &plan.observation;
     let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
-    let mut remarks = Remarks { approval_id, has_unhealthy, ..Remarks::default() };
+    let has_stops = !record.stops().is_empty();
+    let mut remarks = Remarks { approval_id, has_unhealthy, has_stops, ..Remarks::default() };
     // List the images whose registry could not be asked.
     for (name, image) in &plan.observation.observed.images {
         // With the containerd image store, the failed lookup may be that of the image's own digest

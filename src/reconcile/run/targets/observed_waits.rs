@@ -9,14 +9,16 @@ use super::versions::Versions;
 use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey, Shared, StopTool, is_change, plan, ties};
+use crate::decide::plan::{
+    Action, ContainerFact, Observed, ServiceKey, Shared, is_change, plan, ties,
+};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
 use crate::state::Record;
 
 impl Target {
-    /// Adds the waits for a tool that has stopped a container, for approval, for an engine that
+    /// Adds the waits for whoever has stopped a container, for approval, for an engine that
     /// starts nothing, and for removals that a release still needs. The removals come last, since
     /// they depend on all other waits. Wherever only a new image waits, the observation is edited
     /// to show the image of the release.
@@ -36,15 +38,16 @@ impl Target {
                 observation,
             )?);
         }
-        for (key, why) in self.waits_for_tools(observation) {
+        for (key, why) in self.waits_for_stops(observation) {
             self.found_waits.add(Waiter::ComposeService(key), why);
         }
         // Both halves of a rename (`db` to `postgres`) wait together. The new name waits while a
-        // backup has stopped the old one, and the old name stays for every wait of the new one.
+        // person or a backup has stopped the old one, and the old name stays for every wait of the new one.
         let renames = predecessors::renames(scope, &self.stacks, record);
         for (old, new) in &renames {
-            if observation.observed.suspended_by(old) == Some(StopTool::Backup) {
-                let why = Why::Tool(StopTool::Backup, old.service.clone());
+            if observation.observed.is_in_maintenance(old)
+                && let Some(why) = why_stopped(&observation.observed, old)
+            {
                 self.found_waits.add(Waiter::ComposeService(new.clone()), why);
             }
             self.found_waits.pass_on(new, old);
@@ -193,21 +196,20 @@ impl Target {
         }
     }
 
-    /// The changes that wait because a tool, for backups or for putting idle containers to sleep,
-    /// has stopped a container.
+    /// The changes that wait because a person or a tool, for backups or for putting idle containers
+    /// to sleep, has stopped a container.
     ///
-    /// The tool starts the old container again, so that container keeps its files. During a backup
-    /// its dependents wait too, since they would fail without it, and so do the containers whose
-    /// namespace or volumes it needs to start. A sleep has no foreseeable end, and holds up nothing
-    /// else.
-    fn waits_for_tools(&self, observation: &Observation) -> BTreeMap<ServiceKey, Why> {
+    /// They start the old container again, so that container keeps its files. During a backup or a
+    /// person's stop its dependents wait too, since they would fail without it, and so do the
+    /// containers whose namespace or volumes it needs to start. A sleep has no foreseeable end, and
+    /// holds up nothing else.
+    fn waits_for_stops(&self, observation: &Observation) -> BTreeMap<ServiceKey, Why> {
         let Observation { observed, record, .. } = observation;
         let mut waiting = BTreeMap::new();
-        for fact in &observed.containers {
-            let Some(tool) = fact.suspended_by() else { continue };
-            let key = fact.key();
-            let why = Why::Tool(tool, fact.compose_service.clone());
-            if tool == StopTool::Backup {
+        let existing = observed.containers.iter().map(ContainerFact::key);
+        for key in Keys::from_iter(existing.chain(observed.stopped.keys().cloned())) {
+            let Some(why) = why_stopped(observed, &key) else { continue };
+            if observed.is_in_maintenance(&key) {
                 let changing = self.changing_around(observation, &key);
                 waiting.extend(changing.into_iter().map(|other| (other, why.clone())));
             }
@@ -242,4 +244,10 @@ impl Target {
         }
         changing
     }
+}
+
+/// Names the tool or the person that keeps a compose service stopped.
+fn why_stopped(observed: &Observed, key: &ServiceKey) -> Option<Why> {
+    let by_tool = observed.suspended_by(key).map(|tool| Why::Tool(tool, key.service.clone()));
+    by_tool.or_else(|| observed.stopped.contains_key(key).then(|| Why::Stop(key.service.clone())))
 }

@@ -50,6 +50,11 @@ fn a_retry_of_an_old_failure_does_not_make_the_commit_pending() {
     generator::replay::<World>(6, "Broken.0,Major.0,Setting.0,Retry.0");
 }
 
+#[test]
+fn a_stop_and_a_removal_by_a_person_wait_for_renew_start() {
+    generator::replay::<World>(4, "Stop.0,Window.0,Down.0");
+}
+
 impl Stage for World {
     const NAME: &str = "stacks";
     const N_EFFECTS: usize = 10;

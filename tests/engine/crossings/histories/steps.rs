@@ -50,6 +50,10 @@ axis! {
         Hotfix,
         /// The container of `app` is removed.
         Loss,
+        /// A person stops `app`, a setting is pushed, and `renew start` follows.
+        Stop,
+        /// The same, and its container is removed too.
+        Down,
         /// A script brings the stack up, and runs its job.
         ByHand,
         /// `app` crashes once, which fails a probation.
@@ -114,7 +118,7 @@ impl Step {
             Minor, Major, Rework, Setting, Rotation, Rotation, Rename, JobSetting, Hotfix, Hotfix,
             Move, Renumber, Untrack,
         ];
-        const DEEDS: &[Kind] = &[ByHand, ByHand, ByHand, Loss, Loss, Approve, Retry];
+        const DEEDS: &[Kind] = &[ByHand, ByHand, ByHand, Loss, Loss, Approve, Retry, Stop, Down];
         let mut round = Vec::from([WAITS, CHANGES, DEEDS].map(|kinds| match random.below(6) {
             0 => {
                 Step::of(random, &Kind::ALL[..Kind::ALL.len() - Kind::DETOURS.len()], stacks, None)
@@ -193,6 +197,7 @@ impl World {
             Kind::Unpushed => self.leave_unpushed(index)?,
             Kind::Override => self.override_setting(index)?,
             Kind::Loss => drop(shell(&self.sandbox, &format!("docker rm -f SANDBOX-{name}-app-1"))),
+            Kind::Stop | Kind::Down => self.stop_for_a_while(index, step.kind)?,
             Kind::ByHand => self.by_hand(index)?,
             change => {
                 self.change(index, change);
@@ -270,6 +275,31 @@ impl World {
         )
     }
 
+    /// No sync may start `app` before the person does, not even for a commit.
+    fn stop_for_a_while(&mut self, index: usize, kind: Kind) -> Checked {
+        // A commit does start a container that has failed.
+        if !self.has_runs(index)
+            || self.app(index).is_none()
+            || self.known[index].relapsed.is_some()
+        {
+            return Ok(());
+        }
+        let name = self.git.stacks[index].name;
+        shell(&self.sandbox, &format!("docker stop SANDBOX-{name}-app-1"));
+        if kind == Kind::Down {
+            shell(&self.sandbox, &format!("docker rm SANDBOX-{name}-app-1"));
+        }
+        self.change(index, Kind::Setting);
+        self.push();
+        self.renew(&format!("sync {name}"));
+        self.check_starts()?;
+        self.check(self.app(index).is_none(), "what a person has stopped must stay so")?;
+        let code = self.renew(&format!("wait {name} --timeout 0s")).code;
+        self.check(code != 0, "what is stopped must not count as well")?;
+        self.renew(&format!("start {name}"));
+        Ok(())
+    }
+
     fn relapse(&mut self, index: usize) {
         let Some((app, container)) = self.app(index).zip(self.container(index, "app")) else {
             return;
@@ -312,6 +342,11 @@ impl World {
         };
         if begins {
             self.known[index].waits.insert(wait);
+        }
+        // The engine may have forgotten how a container went while no run looked.
+        let was_unwatched = ends && matches!(wait, Wait::Pause | Wait::Schedule);
+        if was_unwatched && self.has_runs(index) && self.app(index).is_none() {
+            self.renew(&format!("start {name}"));
         }
     }
 
