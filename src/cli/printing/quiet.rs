@@ -99,7 +99,7 @@ fn compare(
             || report
                 .services
                 .iter()
-                .any(|it| it.name == *key || watched(&it.name).iter().any(|(_, own)| own == key));
+                .any(|it| it.name == *key || watches(&it.name).iter().any(|(_, own)| own == key));
         let is_open = ledger.iter().any(|it| it.concern == Concern::Service(key.clone()));
         if checked && !is_open && !found.contains_key(key) {
             after.remove(key);
@@ -209,14 +209,14 @@ fn watched_problems<'a>(
         }
         concern => {
             let run = report.services.iter().find(|it| concern.service() == Some(&it.name))?;
-            let (_, key) = watched(&run.name).into_iter().find(|(own, _)| own == concern)?;
+            let (_, key) = watches(&run.name).into_iter().find(|(own, _)| own == concern)?;
             Some((key, run.name.as_str(), open))
         }
     })
 }
 
 /// What is watched of a service, each with its key.
-fn watched(service: &str) -> [(Concern, String); 2] {
+fn watches(service: &str) -> [(Concern, String); 2] {
     [
         (Concern::of_health(service), format!("{service}:health")),
         (Concern::of_stops(service), format!("{service}:stops")),

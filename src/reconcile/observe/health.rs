@@ -83,15 +83,18 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
 pub(crate) fn of_service<'c>(
     clients: &Clients<'_>,
     record: &Record,
-    containers: impl Iterator<Item = &'c Container> + Clone,
+    containers: impl Iterator<Item = &'c Container>,
     depth: Depth,
 ) -> Result<ServiceSight, Problem> {
+    let containers = Vec::from_iter(containers);
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
     // Examine each container. A half-made replacement or an old container that is on its way out
     // counts only while it runs.
     let is_spare = |it: &Container| is_temporary(&it.name) || Outgoing::of(it).is_some();
     let mut sight = ServiceSight::default();
-    for container in containers.clone().filter(|it| !is_spare(it) || it.state == State::Running) {
+    for container in
+        containers.iter().copied().filter(|it| !is_spare(it) || it.state == State::Running)
+    {
         all.entry(container.key()).or_default().extend(examine(clients, record, container, depth)?);
         sight.strangers.extend(as_stranger(record, container).map(|it| (container.key(), it)));
         sight.waived.extend(waiver_of(record, container).map(|it| (container.key(), it)));
@@ -102,7 +105,7 @@ pub(crate) fn of_service<'c>(
         let (released, mut of_each) =
             (record.service(&key), Vec::from_iter(examined.iter().map(|it| it.health)));
         let replicas = released.map_or(1, |released| released.replicas as usize);
-        if let Some(stop) = stops.of_watched(&key, containers.clone())? {
+        if let Some(stop) = stops.of_watched(&key, containers.iter().copied())? {
             // What a person has taken down is stopped, and not down.
             of_each.resize(replicas.max(of_each.len()), Health::Stopped);
             sight.stops.push(stop);
