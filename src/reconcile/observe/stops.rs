@@ -24,7 +24,9 @@ use crate::decide::answers::Health;
 use crate::decide::plan::{
     Action, ContainerFact, ContainerState, Desired, Heal, Observed, ServiceKey, StopTool,
 };
-use crate::docker::engine::{Container, Ending, Inspected, Removal, State, removals, was_pruned};
+use crate::docker::engine::{
+    Container, Ending, Inspected, Removal, State, ending, removals, was_pruned,
+};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
 use crate::state::record::stops::{Look, Running, Stop};
@@ -146,6 +148,7 @@ impl<'a> Stops<'a> {
             || self.record.service(key).is_some_and(has_completed)
             || !self.counts(key, id, Some(ended))
             || !is_stop(self.clients, seen, &self.record.stopped, looks_stopped)?
+            || self.is_by_engine(seen, ended)?
         {
             return Ok(None);
         }
@@ -223,6 +226,16 @@ impl<'a> Stops<'a> {
         };
         let since = known.map_or(now, |it| it.since);
         Ok((!is_wiped).then(|| self.stop(key, id, since, self.look.saw_failing(id))))
+    }
+
+    /// Returns true if the engine has stopped a container during its own start, as it does with those
+    /// that a killed engine has left running. It remembers no other stop from before that start.
+    fn is_by_engine(&self, seen: &Inspected, ended: DateTime<Utc>) -> Result<bool, Problem> {
+        let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
+        Ok(self.record.stopped.get(&seen.id.0) != Some(&ended)
+            && !is_up_since(engine, ended, now)?
+            && ending(engine, &seen.id, seen.started_at.unwrap_or(ended), now)?
+                != Ending::Forgotten)
     }
 
     /// Returns true if a person has stopped a container before its removal. A tool's container that

@@ -328,12 +328,14 @@ fn a_stop_outlasts_the_engines_events_and_its_restart_but_no_reboot_and_no_wipe(
     sandbox.renew_with(["sync"], &[("DOCKER_HOST", &forgetful)]).expect(0);
     assert_eq!(running(&sandbox), ["crashed", "plain"]);
 
-    // An engine that shuts down stops containers too.
+    // An engine stops containers too: when it shuts down, or when it starts after a kill.
     let engine = sandbox.own_engine();
-    engine.end(Signal::TERM);
-    engine.start();
-    sandbox.renew(["sync"]).expect(0);
-    assert_eq!(running(&sandbox), ["crashed", "plain"]);
+    for signal in [Signal::TERM, Signal::KILL] {
+        engine.end(signal);
+        engine.start();
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!(running(&sandbox), ["crashed", "plain"], "{signal:?}");
+    }
 
     // A removal that no run has seen before the boot is healed too.
     take_down("plain");
