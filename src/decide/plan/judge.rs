@@ -77,7 +77,7 @@ pub fn action_for(
     };
     let action =
         limits::apply_heal(action, service, past, &containers, observed.begun.contains(key));
-    let action = limits::apply_stop(action, service, past, observed.stopped.get(key));
+    let action = limits::apply_stop(action, service, past, &image, observed.stopped.get(key));
     limits::apply_suspension(action, observed.suspended_by(key))
 }
 

@@ -8,7 +8,8 @@ use super::gist::Gist;
 use super::policy::{Changes, Heal};
 use super::stop_tool::StopTool;
 use super::types::{
-    ContainerFact, ContainerState, Desired, DesiredService, Lifetime, ServiceMemory,
+    ContainerFact, ContainerState, Desired, DesiredService, ImageFact, Lifetime, Registry,
+    ServiceMemory,
 };
 
 /// Cancels an action that would bring up containers which `heal` leaves down. An interrupted change
@@ -74,6 +75,7 @@ pub fn apply_stop(
     mut action: Action,
     service: &DesiredService,
     past: Option<&ServiceMemory>,
+    image: &ImageFact,
     stopped: Option<&BTreeSet<String>>,
 ) -> Action {
     let Some(stopped) = stopped else { return action };
@@ -87,7 +89,15 @@ pub fn apply_stop(
             }
             (Reason::Stopped, is_redeclared)
         }
-        Step::Start => (Reason::Missing, is_redeclared),
+        Step::Start => {
+            // There is no container to compare with, only the release.
+            let is_outdated = |past: &ServiceMemory| {
+                !past.image_id.is_empty() && !image.is(&past.image_id)
+                    || past.env.is_some() && service.env.is_some() && past.env != service.env
+            };
+            let has_new_image = image.registry == Registry::Newer || image.awaits_build(service);
+            (Reason::Missing, is_redeclared || has_new_image || past.is_some_and(is_outdated))
+        }
         Step::Recreate | Step::Signal => (Reason::Stopped, true),
         Step::Nothing if action.reason == Reason::Files => (Reason::Stopped, true),
         Step::Remove | Step::Nothing => return action,

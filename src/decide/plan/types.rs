@@ -237,6 +237,8 @@ pub struct ProjectMemory {
 /// The recorded state of one compose service.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceMemory {
+    /// The id of its image; empty if that is not known.
+    pub image_id: String,
     /// As [`DesiredService::definition`].
     pub definition: String,
     /// As [`DesiredService::files`].
