@@ -99,6 +99,11 @@ fn no_confirmed_row_is_lost_in_an_upgrade_or_a_change_of_the_password() {
     push(&nas, &stopped);
     types(&dump).expect(0).shows(&["dumped"]);
     assert_ne!(types(&load).code, 0, "the old database is not empty");
+    // The old server also answers once renew has gone back from a new one that failed.
+    assert!(
+        !types(&check).stdout.contains("loaded"),
+        "the old server has the rows of its own dump"
+    );
 
     let switched = patched(&stopped, &switch);
     push(&nas, &switched);
