@@ -14,7 +14,7 @@
 //! - `copy` takes the snapshot.
 //! - `traffic` and `neighbours` see who could write afterwards, since a restore would undo those
 //!   writes. `unattended` judges a change that no run watched because renew was killed.
-//! - `restore` exchanges the folders.
+//! - `restore` exchanges the folders, and `git_repositories` tells whether that may move the branch.
 //!
 //! Data that a person has moved to another place is the subject of `reconcile::moved_data`.
 
@@ -22,6 +22,7 @@ pub mod candidates;
 pub mod copy;
 pub mod cover;
 pub mod data_scan;
+pub mod git_repositories;
 pub mod members;
 pub mod neighbours;
 pub mod obstacles;

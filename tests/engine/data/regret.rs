@@ -266,15 +266,35 @@ fn a_client_waits_for_the_new_place_of_its_database_and_a_rollback_names_both() 
     shop.renew("rollback app").expect(0).shows(&["/data; its later writes stay in", "/new"]);
 }
 
-#[test]
-fn a_branch_that_moves_back_after_a_restore_waits_for_accept() {
-    let Some(shop) = upgraded() else { return };
+/// A shop whose branch has lost commits after a restore. A `git` command has run before its snapshot.
+fn rewritten_after_restore(git: &str) -> Option<Shop> {
+    let shop = Shop::open(json!({}))?;
     let sandbox = &shop.sandbox;
+    shop.deploy(&stack(&shop, "1"), "changed");
+    sandbox.git(&sandbox.host, &Vec::from_iter(git.split(' ')));
+    shop.deploy(&stack(&shop, "2"), "changed");
     sandbox.commit(&[("later", "")], "Work after the upgrade");
     shop.renew("sync").expect(0);
     shop.renew("rollback app --with-data").expect(0);
     sandbox.author("reset --hard HEAD~2");
     sandbox.author("push --force");
+    Some(shop)
+}
+
+#[test]
+fn a_restore_of_data_without_a_repository_lets_the_branch_move_back() {
+    let Some(shop) = rewritten_after_restore("status") else { return };
+    shop.renew("sync").expect(0);
+    assert!(!shop.sandbox.host.join("later").exists());
+}
+
+#[test]
+fn a_branch_that_moves_back_after_a_restore_waits_for_accept() {
+    let Some(shop) = rewritten_after_restore("init --bare data/repositories/team/stacks.git")
+    else {
+        return;
+    };
+    let sandbox = &shop.sandbox;
     let refused = shop.renew("sync --json").shows(&["branch_moved_back"]);
     assert!(refused.code != 0 && sandbox.host.join("later").exists(), "{refused}");
     shop.follow_advice(&refused, "accept").expect(0);

@@ -20,10 +20,10 @@ use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::data_record;
-use crate::reconcile::snapshots::candidates;
 use crate::reconcile::snapshots::members::{Members, is_of_release};
 use crate::reconcile::snapshots::places::Places;
 use crate::reconcile::snapshots::users::Users;
+use crate::reconcile::snapshots::{candidates, git_repositories};
 use crate::stacks::model::storage::data::{mounted_by, written_at, written_by};
 use crate::stacks::source::target::position;
 use crate::state::repository::commits;
@@ -103,7 +103,9 @@ pub fn with_data(
     report.notes.extend(begin_change(scope, record)?);
     // The restored data may contain the git server of this very repository. The tip of the branch
     // is noted, so that later runs notice if the restore has set the branch back.
-    if let Some(tip) = position(cx.config, cx.git).ok().and_then(|it| it.upstream) {
+    if git_repositories::may_be_restored(record, cx.clients.clock)
+        && let Some(tip) = position(cx.config, cx.git).ok().and_then(|it| it.upstream)
+    {
         commits::note_restore(&cx.state, &tip.id, scope.name())?;
     }
     let mut new_record = record.clone();
