@@ -12,6 +12,9 @@
 //! behind while its change waits, or have come with a pull by hand. But then some commit of the remote has that
 //! content at that path. Commits that were made on this host prove nothing, since `git commit -a` takes the
 //! certificates along.
+//!
+//! A file that the target replaces is always looked up in that way. An old image may have copied an earlier
+//! version there, and to replace that loses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -24,6 +27,9 @@ use crate::git::objects::attributes::Attributes;
 use crate::git::objects::{Blob, Commit, attributes};
 use crate::git::push::incoming::PUSHED_REFS;
 use crate::problem::Problem;
+
+/// The largest grown file that is looked up in the history. Each run reads it while its change waits.
+const LOOKED_UP_BYTES_MAX: u64 = 64 << 20;
 
 /// What the releases have from git.
 #[derive(Default)]
@@ -127,7 +133,7 @@ fn with_content_not_from_git<'m>(
     checked_out: &BTreeMap<OsString, u64>,
 ) -> Result<Vec<&'m Move>, Problem> {
     let (grown, to_hash): (Vec<&Move>, Vec<&Move>) =
-        suspects.iter().partition(|change| change.has_grown);
+        suspects.iter().partition(|change| is_known_to_be_written(history.git, change));
     let (mut uncommitted, mut to_look_up) = (Vec::new(), Vec::new());
     for file in hash_files(history, &to_hash, checked_out)? {
         match is_changed_since_checkout(&file, checked_out) {
@@ -177,11 +183,22 @@ fn hash_files<'m>(
     Ok(hashed)
 }
 
-/// Returns true if git has checked a file out, and it now has neither that content nor the target's.
+/// Returns true if git has checked a file out, it now has other content, and the target brings none.
 fn is_changed_since_checkout(file: &HashedFile<'_>, checked_out: &BTreeMap<OsString, u64>) -> bool {
     let Some(version) = checked_out_version(file.change, checked_out) else { return false };
-    let matches_target = file.change.to.as_ref().is_some_and(|blob| blob.oid == file.oid);
-    version.oid != file.oid && !matches_target
+    version.oid != file.oid && !is_replaced(file.change)
+}
+
+/// Returns true for a file that has grown, and is not worth reading.
+fn is_known_to_be_written(git: &Git<'_>, change: &Move) -> bool {
+    let meta = || git.top.join(&change.name).symlink_metadata();
+    change.has_grown
+        && !(is_replaced(change) && meta().is_ok_and(|it| it.len() <= LOOKED_UP_BYTES_MAX))
+}
+
+/// Returns true if the target has another version of a file than the index.
+fn is_replaced(change: &Move) -> bool {
+    change.to.is_some() && change.to != change.indexed
 }
 
 /// Looks up the `suspects` in what the releases have mounted.

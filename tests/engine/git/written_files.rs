@@ -68,3 +68,19 @@ fn other_content_in_git_waits_for_a_consent() {
     sandbox.settled();
     assert_eq!(on_host(&sandbox, "data/db"), "new c");
 }
+
+#[test]
+fn content_that_git_has_had_blocks_no_update() {
+    let Some(sandbox) = running() else { return };
+    // An old image copies its static files into the mount. One is too large to be read by every run.
+    sandbox.commit(&[("data/large", &"y\n".repeat(1 << 20))], "A large file");
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.shell_in("web", "mkdir /data/old; cp /data/conf /data/large /data/old");
+    for content in ["second", "third"] {
+        sandbox.commit(&[("data/conf", content), ("data/large", content)], "Other files");
+        sandbox.plan_then_sync(0).result("app", "changed");
+        assert_eq!(["data/conf", "data/large"].map(|it| on_host(&sandbox, it)), [content; 2]);
+        sandbox.shell_in("web", "cp /data/old/* /data");
+        sandbox.settled();
+    }
+}
