@@ -1,4 +1,5 @@
-//! Asks the engine what the containers of services without a record mount. Changes nothing.
+//! Asks the engine what containers mount, where no record can tell: a service has never run, or a person
+//! is working on it. Changes nothing.
 //!
 //! Somebody may have run `docker compose up` in the folder of such a service. Under the daemon each
 //! service has a pass of its own, and each pass needs the answer for all of them. So the passes share
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::clients::Clients;
 use crate::docker::engine::{Container, ContainerMount};
 
-/// The services that have never run. An error of the engine is ignored, since it fails their runs.
+/// The services to ask about. An error of the engine is ignored, since it fails their runs.
 pub(super) struct HandStarted<'a> {
     clients: &'a Clients<'a>,
     top: &'a Path,

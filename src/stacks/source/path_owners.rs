@@ -17,13 +17,14 @@ use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::ContainerMount;
+use crate::git::worktree::written;
 use crate::git::{Git, Move};
 use crate::maps::IntoMap;
 use crate::stacks::model::inside;
 use crate::stacks::model::sharing::named_parents;
 use crate::state::containers::left_running;
 use crate::state::repository::{formerly_tracked_files, written_files};
-use crate::state::{Record, StateDir, known_services};
+use crate::state::{Record, StateDir, known_services, pause};
 use crate::sys::disk::fs::real;
 
 /// Says which service owns which path and which compose service.
@@ -106,7 +107,8 @@ impl Ownership {
     ///
     /// A service that never ran has no paths in its record. It is assumed to use the folders of its
     /// compose files, and whatever is mounted by the containers that compose has made there (see
-    /// `hand_started`). A service that is not meant for this host uses nothing, since no run would
+    /// `hand_started`). Such mounts also count for a paused service, and for every service before an
+    /// edit is reset. A service that is not meant for this host uses nothing, since no run would
     /// ever check out its paths.
     pub fn read(
         clients: &Clients<'_>,
@@ -138,6 +140,7 @@ impl Ownership {
         }
         // Now add the configured services that are meant for this host.
         let mut hand_started = HandStarted::new(clients, git.top());
+        let paused = pause::services(state).ok();
         for service in config.here() {
             let name = service.name.as_str();
             let record = state.record(name).unwrap_or_default();
@@ -156,6 +159,8 @@ impl Ownership {
             if paths.is_empty() {
                 paths = folders(service, git.base());
                 hand_started.add(name, &paths);
+            } else if paused.as_ref().is_none_or(|all| all.iter().any(|it| it == name)) {
+                hand_started.add(name, &folders(service, git.base()));
             }
             all.add(name, paths);
             // Enter the service as an owner of its compose services: those of its current release,
@@ -192,13 +197,32 @@ impl Ownership {
             mounted_by_release.get(service).is_some_and(|mounted| covers(mounted, path))
         });
         all.writable = Arc::new(writable);
-        all.add_mounts(hand_started.recent_mounts(), git.top());
-        // A path that no service uses is checked out at once, so that takes a fresh look.
-        let changes = choice.differences.as_ref();
-        if changes.is_none_or(|changes| changes.iter().any(|change| all.is_free(change))) {
-            all.add_mounts(hand_started.present_mounts(), git.top());
-        }
+        all.add_hand_started(hand_started, config, git, choice);
         all
+    }
+
+    /// Adds the mounts of the containers that compose by hand may have made.
+    fn add_hand_started<'a>(
+        &mut self,
+        mut hand_started: HandStarted<'a>,
+        config: &'a Config,
+        git: &Git<'_>,
+        choice: &TargetChoice,
+    ) {
+        self.add_mounts(hand_started.recent_mounts(), git.top());
+        let changes = choice.differences.iter().flat_map(|changes| changes.iter());
+        let free = Vec::from_iter(changes.filter(|change| self.is_free(change)));
+        // A hotfix may have written such a file, and its pause may be over already.
+        let mut edited = free.iter().filter(|it| it.is_touched && written::is_possible(git, it));
+        if edited.any(|change| !self.writable.contains(&change.path)) {
+            for service in config.here() {
+                hand_started.add(service.name.as_str(), &folders(service, git.base()));
+            }
+        }
+        // A path that no service uses is checked out at once, so that takes a fresh look.
+        if choice.differences.is_none() || !free.is_empty() {
+            self.add_mounts(hand_started.present_mounts(), git.top());
+        }
     }
 
     /// Notes that each service uses the source of its mount.

@@ -418,3 +418,31 @@ fn a_mount_that_is_read_only_or_has_the_whole_tree_makes_no_data() {
         assert_eq!(saved(&sandbox, "data/db"), ["seed edit"]);
     }
 }
+
+#[test]
+fn a_mount_that_a_hotfix_has_added_keeps_its_files() {
+    for syncs_in_pause in [true, false] {
+        let Some(sandbox) = pushed() else { return };
+        sandbox.draft("motd", "hello\n");
+        push(&sandbox, &stack_with("1", ""));
+        sandbox.renew(["sync"]).expect(0);
+        sandbox.renew(["pause", "app"]).expect(0);
+        let hotfix = stack_with("1", &format!("{MOUNTS}, ./motd:/motd:ro"));
+        fs::write(sandbox.host.join("compose.yaml"), sandbox.fill(&hotfix)).expect("a file");
+        sandbox.compose(["up", "-d"]);
+        if syncs_in_pause {
+            sandbox.commit(&[("motd", "later\n")], "Another text");
+            sandbox.renew(["sync"]).expect(0);
+            assert_eq!(on_host(&sandbox, "motd"), "hello");
+        }
+        write(&sandbox, "a");
+        if syncs_in_pause {
+            sandbox.renew(["sync"]).expect(0);
+            assert_rows(&sandbox, "a");
+        }
+        push(&sandbox, &hotfix);
+        sandbox.renew(["resume", "app"]).expect(0);
+        sandbox.renew(["sync"]).expect(0);
+        assert_rows(&sandbox, "a");
+    }
+}
