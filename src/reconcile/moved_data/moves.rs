@@ -11,8 +11,9 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use crate::decide::plan::{Action, Desired, ServiceKey};
-use crate::docker::engine::Engine;
+use crate::git::objects::tracked;
 use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::reconcile::snapshots::places::folder_of;
 use crate::stacks::model::storage::data::{Data, written_at};
 use crate::stacks::model::storage::mounts::set_source;
@@ -20,23 +21,24 @@ use crate::stacks::model::{Model, inside};
 use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
 use crate::sys::container;
 use crate::sys::disk::files::Files;
+use crate::sys::disk::folders::has_only;
 use crate::sys::disk::host_path::is_gone;
 
 /// Records the moves of data that a person has made in preparation for the `changes`. Call it
 /// before their containers exist, since those may fill the new places themselves.
 ///
 /// # Errors
-/// Fails if the engine does not answer.
+/// Fails if the engine or git does not answer.
 pub fn note(
-    engine: &Engine,
+    cx: &Context<'_>,
     desired: &Desired,
-    top: &Path,
     changes: &[&Action],
     record: &mut Record,
 ) -> Result<(), Problem> {
     if changes.is_empty() {
         return Ok(());
     }
+    let (engine, top) = (cx.clients.engine()?, cx.git.top());
     let services = desired.stacks.iter().flat_map(|stack| stack.services.values());
     let in_use: BTreeSet<Data> =
         services.flat_map(|it| it.mounts.declared.values()).filter_map(Data::of).collect();
@@ -59,9 +61,21 @@ pub fn note(
             candidates.extend(to.map(|to| (key.service.clone(), from, to)));
         }
     }
+    if candidates.is_empty() {
+        return Ok(());
+    }
+    // What git has checked out is no sign that a person has brought anything.
+    let tracked = tracked::list(cx.git)?;
+    let is_tracked = |path: &Path| path.strip_prefix(top).is_ok_and(|it| tracked.has(it));
+    let is_written = |path: &Path| {
+        inside(&path.to_string_lossy(), top).is_some_and(|it| cx.worktree.diff().is_data(&it))
+    };
+    let is_of_git =
+        |path: &Path| is_tracked(path) && has_only(path, &|it| is_tracked(it) && !is_written(it));
     for (service, from, to) in candidates {
         let folders = [folder_of(engine, &from)?, folder_of(engine, &to)?];
-        enter(&mut record.data, service, [&from, &to].map(name_of), [&folders[0], &folders[1]]);
+        let sources = [&from, &to].map(name_of);
+        enter(&mut record.data, service, sources, [&folders[0], &folders[1]], &is_of_git);
     }
     Ok(())
 }
@@ -73,12 +87,13 @@ fn enter(
     service: String,
     [old_source, new_source]: [String; 2],
     [old_folder, new_folder]: [&Path; 2],
+    is_of_git: &impl Fn(&Path) -> bool,
 ) {
     // The new source is in use again, so an earlier move away from it no longer applies.
     data.moves.get_mut(&service).and_then(|moves| moves.remove(&new_source));
-    let Some(old_names) = entries(old_folder) else { return };
+    let Some(old_names) = entries(old_folder, is_of_git) else { return };
     // Half of the old names are enough, because lock files and logs come and go.
-    let has_arrived = entries(new_folder).map_or(old_names.is_empty(), |new_names| {
+    let has_arrived = entries(new_folder, is_of_git).map_or(old_names.is_empty(), |new_names| {
         !new_names.is_empty() && (&old_names & &new_names).len() * 2 >= old_names.len()
     });
     // If the new folder began as a fresh start, its content is no sign of a move: a version that
@@ -101,10 +116,10 @@ fn enter(
     moves.insert(old_source, new_source);
 }
 
-/// The names in a folder, or one empty name for a file; `None` if renew may not look. A relative
-/// path stands for a volume without a folder, and counts as empty.
-fn entries(folder: &Path) -> Option<BTreeSet<OsString>> {
-    if folder.is_relative() || is_gone(folder) {
+/// The names in a folder, or one empty name for a file, without what `is_of_git`; `None` if renew may
+/// not look. A relative path stands for a volume without a folder, and counts as empty.
+fn entries(folder: &Path, is_of_git: &impl Fn(&Path) -> bool) -> Option<BTreeSet<OsString>> {
+    if folder.is_relative() || is_gone(folder) || is_of_git(folder) {
         return Some(BTreeSet::new());
     }
     if !container::sees(folder) {
@@ -118,27 +133,49 @@ fn entries(folder: &Path) -> Option<BTreeSet<OsString>> {
             .list(folder)
             .ok()?
             .iter()
+            .filter(|it| !is_of_git(it))
             .filter_map(|it| Some(it.file_name()?.to_owned()))
             .collect(),
     )
 }
 
 /// Points the mounts of the recorded compose services that `go_back` to where their data is now.
-pub fn follow(record: &mut Record, go_back: impl Fn(&ServiceKey) -> bool) {
+pub fn follow(record: &mut Record, top: &Path, go_back: impl Fn(&ServiceKey) -> bool) {
     for (project, past) in &mut record.projects {
         for (name, service) in &mut past.services {
             let moved = written(service).filter_map(|(target, from)| {
-                Some((target, record.data.moves.get(name)?.get(&name_of(&from))?))
+                let from = name_of(&from);
+                let to = record.data.moves.get(name)?.get(&from)?;
+                Some((
+                    target,
+                    service.files.get(&inside(&from, top).unwrap_or_default()).cloned(),
+                    to,
+                ))
             });
-            for (target, to) in moved.collect::<Vec<_>>() {
+            for (target, tracked_files, to) in moved.collect::<Vec<_>>() {
                 // A definition that renew does not know cannot be recreated, so it is not
                 // rewritten.
                 if service.is_known() && go_back(&ServiceKey::new(project, name)) {
                     redirect(service, &target, to);
+                    // Git has moved its part of the folder too, and the version now uses that.
+                    service.files.extend(inside(to, top).zip(tracked_files));
                 }
             }
         }
     }
+}
+
+/// The tracked paths that recorded compose services mount only because they `follow` their data. The
+/// commits of those versions lack them, so a return to such a commit has to leave them alone.
+pub fn followed_paths(record: &Record, top: &Path) -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    for (key, version) in record.services() {
+        let used = |source: &str| inside(source, top).filter(|it| version.files.contains_key(it));
+        for (from, to) in record.data.moves.get(&key.service).into_iter().flatten() {
+            paths.extend(used(from).and(used(to)));
+        }
+    }
+    paths
 }
 
 /// Names each mount that leaves its data behind when a service goes from one record to another.

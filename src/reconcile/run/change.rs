@@ -379,8 +379,7 @@ fn store_attempt(
         .filter(|key| target.follows_git(key))
         .try_for_each(|key| move_over::note(scope.cx, stacks, desired, &key, &mut new_record))
         .and_then(|()| writers::note_arrivals(scope, plan, &todo.actions, record.lock))
-        .and_then(|()| scope.cx.clients.engine())
-        .and_then(|engine| moves::note(engine, desired, scope.top(), &changes, &mut new_record))
+        .and_then(|()| moves::note(scope.cx, desired, &changes, &mut new_record))
         .and_then(|()| lease::cover(scope, plan, record, &todo.actions))
         .and_then(|()| record.replace(new_record));
     (

@@ -186,7 +186,7 @@ fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record)
     // The change is over, so its snapshots are no longer restored unless that is noted below.
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
     // If data has been moved since, point the mounts of the old versions to its new place.
-    moves::follow(record, goes_back);
+    moves::follow(record, scope.top(), goes_back);
     let is_done = |key: &ServiceKey| record.service(key).is_some_and(|recorded| recorded.completed);
     // The containers in `silences` must not have talked to each other by the time of the restore,
     // or it would discard their writes.

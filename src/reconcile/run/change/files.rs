@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ServiceKey};
 use crate::problem::{Problem, Trouble};
+use crate::reconcile::moved_data::moves;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
@@ -178,7 +179,7 @@ fn move_back(
     }
     for (commit, paths) in by_commit {
         if !commit.is_empty() && !paths.is_empty() {
-            restore_from(scope, commit, &paths)?;
+            restore_from(scope, record, commit, &paths)?;
         }
     }
     Ok(())
@@ -216,7 +217,7 @@ fn move_stacks_back(
         let has_moved_early = paths.iter().any(|path| !unmoved.touches(path));
         let may_be_edited = declares.iter().flatten().any(|it| hotfixed.contains(&it.key));
         if are_worth_restoring && (has_moved_early || may_be_edited) {
-            restore_from(scope, commit, paths)?;
+            restore_from(scope, record, commit, paths)?;
         }
     }
     Ok(())
@@ -224,6 +225,7 @@ fn move_stacks_back(
 
 fn restore_from(
     scope: RunScope<'_>,
+    record: &Record,
     commit: &str,
     paths: &BTreeSet<String>,
 ) -> Result<(), Problem> {
@@ -231,6 +233,7 @@ fn restore_from(
         &scope.cx.worktree,
         scope.service,
         paths,
+        &moves::followed_paths(record, scope.top()),
         commit,
         refuse_redirected_mounts,
     )
@@ -249,7 +252,7 @@ fn repair_waiting(
         let (commit, paths) =
             (recorded.files_commit(&record.commit), torn & &target.unmoved(scope)?.0);
         if !commit.is_empty() && !paths.is_empty() && !scope.service.is_observed() {
-            restore_from(scope, commit, &paths)?;
+            restore_from(scope, record, commit, &paths)?;
         }
     }
     Ok(())

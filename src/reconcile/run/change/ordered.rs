@@ -73,7 +73,7 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     };
     left_old_directory.iter().for_each(|key| record.keep_old_places(key));
     // If a person has moved data since that release, its mounts point to where the data is now.
-    moves::follow(record, |_| true);
+    moves::follow(record, scope.top(), |_| true);
     // The present images become previous ones. None drops off the list, since the order may fail.
     record.images.supersede(&before.projects, &record.projects, usize::MAX);
     record.order = Some(RollbackOrder { stage: OrderStage::Rehearsed(before), ..order });

@@ -477,7 +477,7 @@ impl Review<'_> {
         // Give the record its release number. If data has been moved since the earlier release,
         // point the recorded mounts to its new place.
         record.return_to(earlier);
-        moves::follow(&mut record, |_| true);
+        moves::follow(&mut record, self.scope.top(), |_| true);
         Ok(record)
     }
 }

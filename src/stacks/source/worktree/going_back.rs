@@ -9,7 +9,7 @@ use crate::git::worktree::untracking;
 use crate::git::{self, Move, Moves, Written};
 use crate::problem::{Cause, Problem};
 use crate::stacks::source::formerly_tracked::FormerlyTracked;
-use crate::stacks::source::path_owners::overlaps;
+use crate::stacks::source::path_owners::{covers, overlaps};
 use crate::stacks::source::target::short;
 use crate::stacks::source::tree_diff::Differences;
 use crate::state::repository::{formerly_tracked_files, torn_files};
@@ -17,15 +17,17 @@ use crate::state::repository::{formerly_tracked_files, torn_files};
 /// Restores `paths` from an earlier `commit`, for a rollback. A path that another service uses
 /// stays, unless it was part of this service's failed change or a power cut has torn (damaged)
 /// it. Formerly tracked files stay too, as do written files that the service may not replace.
-/// Fails like [`Worktree::follow_branch`], or if the commit is gone.
+/// So does all that lies in `spared`. Fails like [`Worktree::follow_branch`], or if the commit is gone.
 pub fn move_back(
     tree: &Worktree<'_>,
     service: &Service,
     paths: &BTreeSet<String>,
+    spared: &BTreeSet<String>,
     commit: &str,
     check: MoveCheck,
 ) -> Result<(), Problem> {
-    go_back(tree, service, paths, commit, check, Written::Removed)
+    let is_wanted = |path: &str| overlaps(paths, path) && !covers(spared, path);
+    go_back(tree, service, &is_wanted, commit, check, Written::Removed)
 }
 
 /// Like [`move_back`] for files under `git_wins`. They are saved and reset even if the
@@ -37,14 +39,14 @@ pub fn reset_written(
     commit: &str,
     check: MoveCheck,
 ) -> Result<(), Problem> {
-    go_back(tree, service, paths, commit, check, Written::Kept)
+    go_back(tree, service, &|path| overlaps(paths, path), commit, check, Written::Kept)
 }
 
 /// A consent covers the contested files, and those that are written in the way `also`.
 fn go_back(
     tree: &Worktree<'_>,
     service: &Service,
-    paths: &BTreeSet<String>,
+    is_wanted: &dyn Fn(&str) -> bool,
     commit: &str,
     check: MoveCheck,
     also: Written,
@@ -67,7 +69,7 @@ fn go_back(
     let Differences { moves, kept } = tree
         .diff()
         .set_written_apart(&target, Arc::new(formerly_tracked.protect(tree.git, changes)))?;
-    let is_due = |it: &Move| it.written == Some(also) && overlaps(paths, &it.path);
+    let is_due = |it: &Move| it.written == Some(also) && is_wanted(&it.path);
     let (due, kept): (Vec<Move>, Vec<Move>) = kept.iter().cloned().partition(is_due);
     let changes = tree.diff().with_consents(name, Arc::new([&moves[..], &due].concat()));
     let (ownership, torn) = (tree.ownership.borrow(), torn_files::load(tree.state));
@@ -83,7 +85,7 @@ fn go_back(
             && change.changes_file()
             && !change.is_formerly_tracked
             && change.written.is_none()
-            && overlaps(paths, &change.path)
+            && is_wanted(&change.path)
         {
             moving.push(change);
         }
@@ -142,7 +144,7 @@ fn untrack_again(
     for (commit, paths) in by_commit {
         // The saved content may have expired. Git's content is then better than no file.
         if tree.git.commit(commit)?.is_some() {
-            move_back(tree, service, &paths, commit, check)?;
+            move_back(tree, service, &paths, &BTreeSet::new(), commit, check)?;
         }
     }
     let paths = files.iter().map(|change| change.path.clone()).collect();
