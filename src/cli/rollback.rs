@@ -45,8 +45,9 @@ until `renew follow NAME`. Data is not touched without `--with-data`. A service
 that has gone back already needs one of the two options.
 
 Nothing changes unless that release can be created. If it then fails, the
-version that ran before the command runs again. If a change only waits for a
-site, this command ends the wait and returns to the release before that change.
+version that ran before the command runs again. During a change, this command
+ends the wait for its verdict and returns to the release before that change.
+A file under `git_wins` gets the content back that it had with that release.
 
 {options}
 

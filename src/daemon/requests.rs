@@ -70,7 +70,7 @@ pub struct ControlRequest {
 
 /// Creates the handler of the control socket.
 pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<ControlHandler> {
-    Arc::new(move |command, caller| match &command {
+    Arc::new(move |mut command, caller| match &mut command {
         ControlCommand::Health => {
             let (since, why) = queries.health();
             Reply::Health { since, why }
@@ -94,7 +94,7 @@ pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<Control
                 ServiceCommand::Resume => set_pause(&view.config, name, None, clock),
                 ServiceCommand::Order(ServiceOrder::Rollback(to)) => {
                     if view.config.service_here(name).is_ok() {
-                        reconcile::announce_rollback(&view.config, name, *to, clock.now());
+                        *to = reconcile::announce_rollback(&view.config, name, *to, clock.now());
                     }
                     Ok(())
                 }

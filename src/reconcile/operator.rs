@@ -116,43 +116,59 @@ fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock
     Ok((state, lock))
 }
 
-/// Like [`lock_service`], but a run that only waits for a site gives way.
+/// Like [`lock_service`], but a run that only waits gives way. Also returns the release that the
+/// command means, as [`announce_rollback`] does.
 fn lock_for_rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
-) -> Result<(StateDir, ServiceLock), Problem> {
+) -> Result<(StateDir, ServiceLock, Option<u64>), Problem> {
     let (state, clock) = (StateDir::at(&config.state_dir), SystemClock::default());
-    let locked = match announce_rollback(config, service, release_id, clock.now()) {
+    let release_id = announce_rollback(config, service, release_id, clock.now());
+    let locked = match wanted_rollback::is_posted(&state, service, clock.now()) {
         true => state
             .lock_within(service, wanted_rollback::LIFETIME, (&clock, &Cancel::default()))
             .map(|lock| (state.clone(), lock)),
         false => lock_service(config, service),
     };
     wanted_rollback::clear(&state, service);
-    locked
+    locked.map(|(state, lock)| (state, lock, release_id))
 }
 
-/// Asks a run that waits for a site, or soon may, to give way to a rollback to the given release.
-/// Returns false if there is no such run, or no such release: the wait then ends in its own
-/// rollback.
+/// Asks a run that waits for its change or a site, or soon may, to give way to a rollback. Nobody is
+/// asked if there is no such release: the wait then ends in its own rollback.
+///
+/// Returns the given release, or else the one before a change that is under way. That is chosen now,
+/// because the change may end in any way before the command gets its turn.
 pub(crate) fn announce_rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
     now: DateTime<Utc>,
-) -> bool {
+) -> Option<u64> {
     let state = StateDir::at(&config.state_dir);
+    let change = RunningChange::last_posted(&state, service);
+    let (Some(change), Ok(record)) = (change, state.record(service)) else { return release_id };
+    let before_change = release_before(&change, &record);
+    let release_id = release_id.or(before_change);
     let has_debts = || KnownSites::of(&state, service).is_ok_and(|it| it.debts().next().is_some());
-    let may_give_way = RunningChange::of(&state, service).is_some()
-        && state.record(service).is_ok_and(|record| {
-            (record.pending.sites.is_some() || has_debts())
-                && find_release(&state, service, &record, release_id).is_ok()
-        });
-    if may_give_way {
+    let is_changing = before_change.is_some() || has_unreleased_attempt(&record);
+    if change.by.is_alive()
+        && (is_changing || record.pending.sites.is_some() || has_debts())
+        && find_release(&state, service, &record, release_id).is_ok()
+    {
         wanted_rollback::post(&state, service, now);
     }
-    may_give_way
+    release_id
+}
+
+/// The release that a `change` is leaving, or was leaving when it was killed. There is none once its
+/// run has stored a result, and none for a run that only heals or carries out an order.
+fn release_before(change: &RunningChange, record: &Record) -> Option<u64> {
+    let is_under_way = change.has_begun() || change.by.is_alive() && !change.changing.is_empty();
+    let is_unrecorded = change.steps.first().is_some_and(|first| record.at < Some(first.since));
+    let follows_git = record.is_release() && record.order.is_none() && record.hold.is_none();
+    (is_under_way && is_unrecorded && follows_git).then_some(record.release)
 }
 
 /// Turns quarantined versions into open attempts (changes that are begun but not verified), and
@@ -202,7 +218,7 @@ pub fn rollback(
     release_id: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
-    let (state, lock) = lock_for_rollback(config, service, release_id)?;
+    let (state, lock, release_id) = lock_for_rollback(config, service, release_id)?;
     let record = state.record(service)?;
     // The same rollback, without data, has begun already. The record has its release by then.
     if begun_order(&record, release_id).is_some_and(|order| order.copies.is_empty()) {
@@ -313,13 +329,13 @@ fn no_release(service: &str, release_id: Option<u64>, releases: &[Release]) -> P
     Problem::setup(Cause::NoRelease, message, resolution)
 }
 
-/// Returns true if an attempt (a change that has begun) aims at another version than the current
-/// release has. Such a change has failed or was interrupted.
+/// Returns true if an attempt (a change that has begun) may aim at another version than the current
+/// release has. One that lacks its image id counts, since a new image may be all that it brings.
 fn has_unreleased_attempt(record: &Record) -> bool {
     for (project, attempts) in &record.attempts {
         for (name, attempt) in attempts {
             let known = record.service(&ServiceKey::new(project, name));
-            if known.is_none_or(|known| !attempt.has_goal(known)) {
+            if known.is_none_or(|known| !attempt.goal.runs_as(known)) {
                 return true;
             }
         }

@@ -72,6 +72,7 @@ use preview::predict_run;
 use progress::{Progress, Stage};
 use scope::{LockedRecord, RunScope};
 use sites::debts;
+use sites::overtaking::Overtaker;
 use skipped_rollback::SkippedRollbacks;
 use snapshots::data_record;
 use targets::settings;
@@ -256,6 +257,11 @@ fn advance(
             // A run that has a plan does not just return on a failure, since it may have to clean
             // up. `fail` chooses the stage at which it goes on.
             (Err(Halt::Failed(problem)), Some(progress)) => progress.fail(scope, record, problem),
+            (Err(Halt::Wait(_)), Some(progress)) if progress.is_overtaken(scope, record) => {
+                let Progress { stage, plan, applied, report } = progress;
+                *stage =
+                    Stage::give_way(&Overtaker::Rollback, scope, plan, record, applied, report)?;
+            }
             (stepped, _) => stepped?,
         }
         let done = run.take_if(|progress| matches!(progress.stage, Stage::Done(_)));

@@ -186,6 +186,8 @@ mod reporting {
 mod rollback {
     mod additions;
     mod as_it_was;
+    mod during_change;
+    mod moved_folder;
     pub mod restore;
 }
 mod secrets {

@@ -40,7 +40,7 @@ pub(crate) fn rollback_with_data(
     to: Option<u64>,
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
-    let (state, lock) = super::lock_for_rollback(config, name, to)?;
+    let (state, lock, to) = super::lock_for_rollback(config, name, to)?;
     let record = record_in_reach(&state, name)?;
     // A killed run has begun this very rollback, so the order stays as it is.
     if let Some(order) = begun_order(&record, to).filter(|order| !order.copies.is_empty()) {

@@ -124,6 +124,12 @@ impl Progress {
         }
     }
 
+    /// Returns true if the run waits for its new containers, and `renew rollback` ends that wait.
+    pub fn is_overtaken(&self, scope: RunScope<'_>, record: &Record) -> bool {
+        matches!(self.stage, Stage::Apply(_) | Stage::Verify(_))
+            && overtaking::ends_wait_for_containers(scope, &self.plan, record)
+    }
+
     /// Skips to the clean-up or to the end, because the present step has failed.
     pub fn fail(&mut self, scope: RunScope<'_>, record: &mut LockedRecord<'_>, problem: Problem) {
         // Containers that were stopped for a snapshot or a restore must not stay down.
@@ -289,7 +295,7 @@ impl Stage {
         Ok(Stage::RollBack(Reversal::Forward(going_forward), Box::default()))
     }
 
-    /// Ends a run whose wait for the sites is overtaken. Its change stays open, and has no result.
+    /// Ends a run whose wait is overtaken. Its change stays open, and has no result.
     pub fn give_way(
         overtaker: &Overtaker,
         scope: RunScope<'_>,

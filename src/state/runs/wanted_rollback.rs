@@ -1,4 +1,4 @@
-//! The note that `renew rollback` waits for the lock of a service. A run that only waits for a site gives
+//! The note that `renew rollback` waits for the lock of a service. A run that only waits gives
 //! way to it. The note counts only for a short time, so that of a killed command soon does no harm.
 
 use std::path::PathBuf;

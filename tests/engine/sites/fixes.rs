@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, report, with, wrong_port};
+use super::host::{Host, app, report, with, with_script, wrong_port};
 use crate::support::{GitServer, Program, Quality, Running};
 
 /// No test can sit this wait out.
@@ -39,6 +39,20 @@ fn a_rollback_returns_to_the_release_before_the_change() {
     assert_eq!(report(&sync.finish(), "shop", "skipped")["error"]["reason"], "wait_ended");
     host.serves("shop", 201);
     assert_eq!(host.n_alarms(), 0, "{:#?}", host.messages());
+}
+
+#[test]
+fn a_rollback_during_a_bump_skips_no_release() {
+    let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    host.sandbox.publish_program(Program::Web, &["web:2", "web:bad"]);
+    let script = "if is-bad; then STATUS=404; fi; exec web";
+    let bump = |tag| with(&with_script("shop", script), "/image", format!("IMAGES/web:{tag}"));
+    host.keeps("shop", &bump("2"), &Value::Null);
+    let sync = break_shop(&host, &bump("bad"), &endless());
+    host.sandbox.renew(["rollback", "shop"]).expect(0).shows(&["release 2"]);
+    assert_eq!(report(&sync.finish(), "shop", "skipped")["error"]["reason"], "wait_ended");
+    assert!(host.sandbox.version("shop").contains("web:2"));
+    host.serves("shop", 200);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Ends the wait for a silent site early, for `renew rollback` or for a newer commit. Changes no
-//! container.
+//! Ends the wait for a silent site early, for `renew rollback` or for a newer commit. The command
+//! also ends the wait for new containers. Changes no container.
 //!
 //! Whoever has pushed a wrong route sees that long before `verify.timeout` is over. The run then ends
 //! without a verdict, as if it had been killed, but without counting as interrupted. So the next run
@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use super::changed_by;
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, Gist, Lifetime, Reason, ServiceKey, Step};
+use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, Trouble, WAIT_ENDED};
 use crate::reconcile::context::fix_search::{Declared, FixSearch, WantedFix};
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
@@ -54,8 +55,7 @@ impl Overtaking {
         scope: RunScope<'_>,
         wanted_fix: impl FnOnce() -> Option<WantedFix>,
     ) -> Option<Overtaker> {
-        // The change of renew's own stack ends with its helper.
-        if scope.is_inner() || own::has_helper(scope.service) {
+        if !may_give_way(scope) {
             return None;
         }
         if wanted_rollback::is_posted(&scope.cx.state, scope.name(), scope.now()) {
@@ -76,6 +76,28 @@ impl Overtaking {
         }
         None
     }
+}
+
+/// Returns true if `renew rollback` is waiting, and the change can be left where it is.
+///
+/// A job that runs may be migrating, and no rollback would mend half of that. A container that gets a
+/// signal has no attempt, which would tell the rollback to replace it.
+pub fn ends_wait_for_containers(scope: RunScope<'_>, plan: &Plan, record: &Record) -> bool {
+    let is_running_job = |it: &Container| {
+        let declared = plan.target.desired.service(&it.key());
+        it.state == State::Running && declared.is_some_and(|it| it.lifetime == Lifetime::OneShot)
+    };
+    let containers = || scope.cx.clients.engine().ok()?.all_compose_containers().ok();
+    may_give_way(scope)
+        && record.order.is_none()
+        && wanted_rollback::is_posted(&scope.cx.state, scope.name(), scope.now())
+        && plan.actions.iter().all(|it| it.step != Step::Signal)
+        && containers().is_some_and(|all| !all.iter().any(is_running_job))
+}
+
+/// A rollback goes on to its end, and the change of renew's own stack ends with its helper.
+fn may_give_way(scope: RunScope<'_>) -> bool {
+    !scope.is_inner() && !own::has_helper(scope.service)
 }
 
 /// The fix for a wait that leads to no verdict: any newer commit.
@@ -165,7 +187,7 @@ pub fn hand_over(scope: RunScope<'_>, overtaker: &Overtaker) -> Problem {
             format!("the newer commit {}", short(commit))
         }
     };
-    let message = format!("{what} has ended the wait for the sites");
+    let message = format!("{what} has ended the wait for a verdict");
     log::info!(target: STEP_LOG, "{}: {message}", scope.name());
     Problem::new(Trouble::Busy, WAIT_ENDED.cause(), message, "nothing is needed")
 }
