@@ -17,6 +17,8 @@ later_causes! {
     DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
     /// A rollback has left a tracked file otherwise than the old version had it, since [a container has written it](rules/git.md#a-written-file-in-a-rollback).
     FILE_NOT_RESTORED = "file_not_restored" in Running: "Stop the container and restore the file as the message says. For a mere configuration, list it under `git_wins` in `x-renew`.";
+    /// A rollback has given a file under [`git_wins`](rules/git.md#a-written-file-that-is-configuration) its earlier content, which lacks the settings made since.
+    FILE_SET_BACK = "file_set_back" in Running: "Look at the saved commit that the message names, and make again the settings that you need.";
     /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
     SITE_SILENT = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
     /// A site may answer although its app is dead, or [no site is known](proxy.md#see-which-sites-are-protected) behind a proxy.
@@ -25,7 +27,7 @@ later_causes! {
     SITE_CHANGED = "site_changed" in Running: "Nothing is needed if that was intended. Otherwise revert the commit.";
     /// A site answered before a change, and [has not answered since](rules/sites.md#a-lost-site).
     SITE_LOST = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers.";
-    /// `renew rollback` or a newer commit has [ended the wait for a site](rules/sites.md#a-fix-wins-at-once), so the run was skipped.
+    /// `renew rollback` or a newer commit has [ended the wait for a verdict](rules/sites.md#a-fix-wins-at-once), so the run was skipped.
     WAIT_ENDED = "wait_ended" in Running: "Nothing is needed. The rollback or the newer commit follows.";
     /// Two stacks define one router of Traefik differently, so Traefik drops both.
     ROUTER_TAKEN = "router_taken" in Running: "Give one of the routers another name.";

@@ -161,7 +161,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 14. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
-            Stage::CleanUp(Ok(turn.conclude(restored, record, applied, report)))
+            Stage::CleanUp(Ok(turn.conclude(scope, restored, record, applied, report)))
         }
         // 15. Record
         Stage::Record(pending_starts) => {

@@ -94,6 +94,11 @@ impl ReplacedVersion {
         self.contents.insert(path.to_owned(), STANDARD.encode(content));
     }
 
+    /// The files whose content it has.
+    pub fn paths(&self) -> impl Iterator<Item = &String> {
+        self.contents.keys()
+    }
+
     pub fn content(&self, path: &str) -> Option<Vec<u8>> {
         STANDARD.decode(self.contents.get(path)?).ok()
     }

@@ -35,6 +35,8 @@ pub struct OverlapCheck<'a> {
     pub handovers: &'a [InnerHandover],
     /// The compose services that stop for a snapshot.
     pub stopping: &'a BTreeSet<ServiceKey>,
+    /// Those that stop because of a tracked file that they write.
+    pub writers: &'a BTreeSet<ServiceKey>,
 }
 
 impl OverlapCheck<'_> {
@@ -89,6 +91,7 @@ impl OverlapCheck<'_> {
                 old.iter().find_map(|it| changed_route(definition, image.as_ref(), &it.labels))
             })
             .or_else(|| self.changed_file(key, stack, wanted, old))
+            .or_else(|| self.writers.contains(key).then_some(StopsFirst::WrittenFile))
             .or_else(|| self.hands_over(key).then_some(StopsFirst::Handover))
             .or_else(|| (!serves).then_some(StopsFirst::NothingServes))
             .or_else(|| self.follows_silent_url(key, stack).then_some(StopsFirst::SilentUrl)))

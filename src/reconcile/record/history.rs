@@ -20,7 +20,8 @@ use crate::git::objects::description::is_only_one_since;
 use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
 use crate::maps::IntoMap;
 use crate::problem::{
-    Cause, FILE_NOT_RESTORED, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT, SITE_UNCHECKED, Trouble,
+    Cause, FILE_NOT_RESTORED, FILE_SET_BACK, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT,
+    SITE_UNCHECKED, Trouble,
 };
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::images::local_image::claims_of;
@@ -146,8 +147,8 @@ fn warnings_of(report: &ServiceReport, causes: &[Cause]) -> Vec<String> {
 }
 
 /// The causes of the warnings that join the notice of a change or a rollback.
-fn of_change() -> [Cause; 5] {
-    [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED]
+fn of_change() -> [Cause; 6] {
+    [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED, FILE_SET_BACK]
         .map(|it| it.cause())
 }
 

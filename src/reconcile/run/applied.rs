@@ -56,6 +56,8 @@ pub struct Applied {
     pub script_agreed: bool,
     /// The containers that stopped ahead of the actions, in the order of their stops.
     pub stopped_early: Vec<Container>,
+    /// The compose services that had to stop because of a tracked file that they write.
+    pub stopped_writers: BTreeSet<ServiceKey>,
     pub stopped_for_data: Option<DataStop>,
     /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,

@@ -202,7 +202,8 @@ impl Applying {
             // successors.
             restore_names(scope.cx.clients, &plan.observation);
             let Todo { actions, handovers, .. } = &self.todo;
-            self.todo.orders = overlap::choose(scope, plan, actions, handovers, report)?;
+            let writers = &applied.stopped_writers;
+            self.todo.orders = overlap::choose(scope, plan, actions, handovers, writers, report)?;
             let (observation, actions) = (&plan.observation, &self.todo.actions);
             report.notes.extend(old_images::notes(scope, plan, record, actions));
             // Note which containers are healthy, since the change is judged against that. If a

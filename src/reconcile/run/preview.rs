@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::admit::{Admission, Course, blocked, way_back};
-use super::change::{extra_networks, overlap};
+use super::change::{extra_networks, host_files, overlap};
 use super::finish::summary;
 use super::images::{builds, old_images, pull, skipped_updates};
 use super::opening::{self, Opening};
@@ -169,7 +169,8 @@ fn add_course(
 ) -> Result<(), Problem> {
     let first = report.notes.len();
     report.notes.extend(forecast::foresee(scope, plan));
-    overlap::choose(scope, plan, &plan.actions, &plan.handovers, report)?;
+    let writers = host_files::foresee_stops(scope, plan, record)?;
+    overlap::choose(scope, plan, &plan.actions, &plan.handovers, &writers, report)?;
     report.notes.extend(extra_networks::foresee(scope, plan, record)?);
     report.notes.extend(old_images::notes(scope, plan, record, &plan.actions));
     report.notes.extend(sites::foresee(scope, plan, record)?);

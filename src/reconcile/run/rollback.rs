@@ -218,6 +218,7 @@ impl Reversal {
     /// Merges the report of the `inner` run into that of the outer, and returns the result of both.
     pub fn conclude(
         &self,
+        scope: RunScope<'_>,
         mut inner: ServiceReport,
         record: &Record,
         applied: &mut Applied,
@@ -234,7 +235,7 @@ impl Reversal {
                 for (key, why) in &applied.skipped_rollbacks {
                     report.notes.push(not_rolled_back(&report.name, record, key, why));
                 }
-                conclude(failure, inner, record, report)
+                conclude(scope, failure, inner, record, report)
             }
             Reversal::Forward(going_forward) => {
                 forward::conclude(going_forward, inner, applied, report)
@@ -247,6 +248,7 @@ impl Reversal {
 /// Gives the outer `report` its error after the inner run has ended with the `rollback` report.
 /// Returns `RolledBack` only if an old version has come back without a failure of its own.
 fn conclude(
+    scope: RunScope<'_>,
     failure: &Failure,
     rollback: ServiceReport,
     record: &Record,
@@ -308,7 +310,7 @@ fn conclude(
         let name = &report.name;
         error.resolution = format!(
             "{}, or {} tries this one again; {}",
-            way_to_mend(record, failure.culprits.keys()),
+            way_to_mend(scope, record, failure.culprits.keys()),
             NextCommand::Retry.command(name),
             ask_for_output(name)
         );

@@ -43,6 +43,7 @@ pub(crate) enum StopsFirst {
     NothingServes,
     SilentUrl,
     Snapshot,
+    WrittenFile,
 }
 
 impl fmt::Display for StopsFirst {
@@ -68,6 +69,9 @@ impl fmt::Display for StopsFirst {
             StopsFirst::Handover => f.write_str("a port, a name, data or a network is handed over"),
             StopsFirst::NothingServes => f.write_str("its container is not healthy"),
             StopsFirst::Snapshot => f.write_str("its data is copied for a snapshot"),
+            StopsFirst::WrittenFile => {
+                f.write_str("it can write a tracked file that is saved or replaced")
+            }
             StopsFirst::SilentUrl => f.write_str("local_url or a site was silent after its change"),
         }
     }

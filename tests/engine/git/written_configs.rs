@@ -209,3 +209,51 @@ fn git_wins_takes_no_folder_and_no_pattern() {
     }
     assert_loaded(&sandbox, 1, MINE);
 }
+
+#[test]
+fn under_git_wins_a_rollback_says_that_it_drops_the_later_settings() {
+    let Some(sandbox) = running(LISTED) else { return };
+    Declared { version: 2, ..LISTED }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    type_in(&sandbox, "later");
+    let words = "conf/app.yaml went back to what it held before the change";
+    let said = sandbox.renew(["rollback", "app"]).expect(0).logs(&[words, "renew follow"]).stderr;
+    assert_loaded(&sandbox, 1, MINE);
+    let told = said.lines().find(|line| line.contains(words)).expect("a warning");
+    let command = told.split('`').find(|it| it.starts_with("git -C")).expect("a command");
+    shell(&sandbox, command).shows(&["+later"]);
+    let log = std::fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
+    assert!(log.contains(words), "{log}");
+}
+
+#[test]
+fn under_git_wins_a_failed_revert_names_the_file_and_the_rollback_that_works() {
+    let Some(sandbox) = running(LISTED) else { return };
+    Declared { version: 2, schema: 2, ..LISTED }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    LISTED.push(&sandbox);
+    let advice = "`renew rollback app --to 1`";
+    for _ in 0..2 {
+        let report = sandbox.renew(["sync", "--json"]).json();
+        let said = report["services"][0]["error"]["resolution"].to_string();
+        assert!(said.contains(CONFIG) && said.contains(advice), "{report}");
+    }
+    assert!(events(&sandbox, "rolled_back")[0]["resolution"].to_string().contains(advice));
+    sandbox.renew(["rollback", "app", "--to", "1"]).expect(0);
+    sandbox.renew(["follow", "app"]).expect(0);
+    assert_loaded(&sandbox, 1, MINE);
+}
+
+#[test]
+fn under_git_wins_a_writer_is_not_said_to_start_first() {
+    let Some(sandbox) = running(LISTED) else { return };
+    let overlap = json!({ "web": { "update_order": "start_first", "share_data": true } });
+    configure(&sandbox, json!({ "per_service": overlap }));
+    Declared { version: 2, ..LISTED }.push(&sandbox);
+    for command in ["plan", "sync"] {
+        let said = sandbox.renew([command, "--json"]).expect(0).stdout;
+        assert!(said.contains("web stops first: it can write a tracked file"), "{said}");
+        assert!(!said.contains("serves meanwhile"), "{said}");
+    }
+    assert_loaded(&sandbox, 2, MINE);
+}

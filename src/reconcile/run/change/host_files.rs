@@ -13,7 +13,7 @@
 
 mod unrestored;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::path::Path;
 
@@ -23,7 +23,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use crate::docker::engine::{Container, State};
 use crate::git::Written;
-use crate::problem::{Cause, Problem};
+use crate::problem::{Cause, FILE_SET_BACK, Problem};
 use crate::reconcile::apply::vacate;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::admit::blocked;
@@ -38,7 +38,8 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::source::worktree::going_back;
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::host_files::{HostFiles, ReplacedVersion};
-use crate::state::{OrderStage, Record, ServiceRecord, releases};
+use crate::state::repository::local_work;
+use crate::state::{OrderStage, Record, SavedWorkEntry, ServiceRecord, releases};
 use crate::sys::disk::beneath::Beneath;
 pub use unrestored::add_to_failure;
 
@@ -72,13 +73,13 @@ pub fn move_for(
         false => HostFiles::of(&scope.cx.state, scope.name())?,
     };
     let due = exchange.contents_due(plan, &mut known, &actions);
-    let mut writers = to_stop(scope, plan, record)?;
-    for (path, all) in &plan.target.git_wins {
-        let is_due = due.contains_key(path);
-        writers
-            .extend(all.iter().filter(|it| is_due || exchange.leaving.contains_key(it)).cloned());
-    }
+    let mut writers = to_stop(scope, plan, record, &exchange)?;
+    writers.extend(due.keys().filter_map(|path| plan.target.git_wins.get(path)).flatten().cloned());
     stop(scope, plan, &writers, actions, record, applied, report)?;
+    applied.stopped_writers = writers;
+    let saved_before = local_work::load(&scope.cx.state);
+    let mut outdated = scope.cx.worktree.diff().written_files(scope.name());
+    outdated.retain(|path| due.get(path).is_some_and(|(_, content)| !has(scope, path, content)));
     note_leaving(scope, plan, &exchange, &mut known, record, report)?;
     let unmoved = files::move_for(scope, plan, record)?;
     for (path, (key, content)) in &due {
@@ -91,8 +92,17 @@ pub fn move_for(
         }
         known.store(&scope.cx.state, record.lock)?;
     }
+    tell_of_replaced(scope, &outdated, &saved_before, report);
     unrestored::tell(scope, plan, record, &exchange.returning, &mut known, report)?;
     if due.is_empty() { Ok(unmoved) } else { plan.target.unmoved(scope) }
+}
+
+/// The compose services that [`move_for`] would stop for a change.
+///
+/// # Errors
+/// When git fails.
+pub fn foresee_stops(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Keys, Problem> {
+    to_stop(scope, plan, record, &Exchange::of(scope, plan, record, &plan.actions))
 }
 
 impl Exchange {
@@ -157,7 +167,13 @@ impl Exchange {
 /// The compose services that have to stop because the move will replace a file. Those are the writers of
 /// one under `git_wins`. They are also the users of an accepted file whose release has git's version
 /// already, as after a rollback that has left the file: no other step would have them read it.
-fn to_stop(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Keys, Problem> {
+/// A writer under `git_wins` whose version is leaving stops too, since its file is saved.
+fn to_stop(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    exchange: &Exchange,
+) -> Result<Keys, Problem> {
     let (target, mut keys) = (&plan.target, Keys::new());
     let moves = |path: &str| plan.vetoes.files_may_move() && plan.moving.includes(path);
     for conflict in written_files::conflicts(scope, target) {
@@ -180,7 +196,9 @@ fn to_stop(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Keys, Pr
             let changes = written_files::differences(scope, commit, &[path.clone()].into())?;
             is_replaced |= changes.iter().any(|it| it.written != Some(Written::Kept));
         }
-        keys.extend(writers.iter().filter(|_| is_replaced).cloned());
+        keys.extend(
+            writers.iter().filter(|it| is_replaced || exchange.leaving.contains_key(it)).cloned(),
+        );
     }
     Ok(keys)
 }
@@ -289,12 +307,37 @@ fn read(top: &Path, path: &str) -> io::Result<Vec<u8>> {
     }
 }
 
+fn has(scope: RunScope<'_>, path: &str, content: &[u8]) -> bool {
+    read(scope.top(), path).is_ok_and(|present| present == content)
+}
+
+/// Warns that what was written to the `paths` is no longer in use, and says where git has saved it.
+fn tell_of_replaced(
+    scope: RunScope<'_>,
+    paths: &BTreeSet<String>,
+    saved_before: &[SavedWorkEntry],
+    report: &mut ServiceReport,
+) {
+    for path in paths {
+        let is_new =
+            |it: &SavedWorkEntry| saved_before.iter().all(|old| old.reference != it.reference);
+        let mut saved = local_work::load(&scope.cx.state).into_iter().filter(is_new);
+        let saved = saved.find(|it| it.edited.contains(path));
+        let command = saved.map_or("renew status".to_owned(), |it| it.show_command());
+        let message = format!(
+            "{path} went back to what it held before the change, so all settings made since are \
+             dropped, and `renew follow` does not bring them back; `{command}` shows what was saved"
+        );
+        log::warn!("{}: {message}", scope.name());
+        report.warn(Problem::setup(FILE_SET_BACK.cause(), message, "see the message"));
+    }
+}
+
 /// Gives a file its earlier `content`. Git first saves what is there, and puts the version of the `commit`
 /// in its place. So the file ends just as if the old version had written it.
 fn restore(scope: RunScope<'_>, path: &str, content: &[u8], commit: &str) -> Result<(), Problem> {
     let (cx, top) = (scope.cx, scope.top());
-    let has_it = || read(top, path).map(|present| present == content);
-    if has_it().unwrap_or(false) {
+    if has(scope, path, content) {
         return Ok(());
     }
     let paths = [path.to_owned()].into();
@@ -306,7 +349,7 @@ fn restore(scope: RunScope<'_>, path: &str, content: &[u8], commit: &str) -> Res
         refuse_redirected_mounts,
     )?;
     let write = || {
-        if !has_it()? {
+        if read(top, path)? != content {
             cx.git.files().write(&top.join(path), content)?;
             Beneath::at(top)?.open(Path::new(path))?.sync_all()?;
         }

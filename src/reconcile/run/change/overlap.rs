@@ -2,6 +2,7 @@
 //! start beside the old ones, and says so in the report. A fixed address, for example, makes the
 //! old container stop first after all. Both the apply and `renew plan` ask this. Changes nothing.
 
+use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::handover_sequence::InnerHandover;
@@ -13,12 +14,13 @@ use crate::stacks::model::overlap::restarted_with;
 use crate::stacks::stack::declared;
 
 /// Decides which of the `actions` start first and which stop first, and enters that into the
-/// report.
+/// report. The `writers` of tracked files stop before the change.
 pub fn choose(
     scope: RunScope<'_>,
     plan: &Plan,
     actions: &[Action],
     handovers: &[InnerHandover],
+    writers: &Keys,
     report: &mut ServiceReport,
 ) -> Result<Overlaps, Problem> {
     let check = OverlapCheck {
@@ -28,6 +30,7 @@ pub fn choose(
         desired: plan.target.effective(),
         observation: &plan.observation,
         handovers,
+        writers,
         stopping: &plan.snapshot.stopping,
     };
     let orders = check.orders(actions)?;

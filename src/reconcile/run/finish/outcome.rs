@@ -55,7 +55,7 @@ pub fn record(
         }
     }
     // A failed version that git still asks for is an error in every run, not only in the first.
-    let quarantined = waits::problem(scope.name(), record, &effective_versions);
+    let quarantined = waits::problem(scope, record, &effective_versions);
     plan.vetoes.add(Source::Quarantine, Extent::LeftOut, quarantined);
     let stored = release::store(scope, plan, record, applied, &effective_versions, report);
     plan.vetoes.add(Source::Record, Extent::LeftOut, stored.err());

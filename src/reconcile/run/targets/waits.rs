@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::difference;
+use super::files::git_wins;
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
@@ -180,9 +181,10 @@ fn of_last_failure(record: &Record) -> impl Iterator<Item = (ServiceKey, Why)> {
     })
 }
 
-/// The error that every run of `service` reports for as long as a failed version keeps a compose
+/// The error that every run of a service reports for as long as a failed version keeps a compose
 /// service waiting. Versions that are not tried again come first, then one that is retried later.
-pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Problem> {
+pub fn problem(scope: RunScope<'_>, record: &Record, decision: &Decision) -> Option<Problem> {
+    let service = scope.name();
     let retry = NextCommand::Retry.advice(service);
     let mut failed = Vec::new();
     for (ServiceKey { service: name, .. }, why) in decision.failures() {
@@ -197,7 +199,7 @@ pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Pr
             (more > 0).then(|| format!("neither are those of {more} more compose services")),
         );
         let message = failed.join("\n");
-        let mend = way_to_mend(record, decision.failures().map(|(key, _)| key));
+        let mend = way_to_mend(scope, record, decision.failures().map(|(key, _)| key));
         let resolution = format!("{mend}; {retry}; `renew why {service}` shows what happened");
         return Some(Problem::engine(Cause::Quarantined, message, resolution));
     }
@@ -212,16 +214,22 @@ pub fn problem(service: &str, record: &Record, decision: &Decision) -> Option<Pr
 }
 
 /// The advice after these compose services have `failed`. It is to push a fix, unless all of them
-/// failed only through a moved tag: no commit can mend the image behind that.
+/// failed only through a moved tag: no commit can mend the image behind that. Nor can one
+/// bring back the file that an earlier version needs.
 pub fn way_to_mend<'k>(
+    scope: RunScope<'_>,
     record: &Record,
     failed: impl Iterator<Item = &'k ServiceKey>,
-) -> &'static str {
-    let entries = failed.filter_map(|key| Some((key, record.last_quarantine(key)?)));
+) -> String {
+    let failed = Vec::from_iter(failed);
+    if let Some(way_back) = failed.iter().find_map(|key| git_wins::way_back(scope, record, key)) {
+        return format!("{way_back}; or push a fix");
+    }
+    let entries = failed.into_iter().filter_map(|key| Some((key, record.last_quarantine(key)?)));
     let by_tag = Vec::from_iter(entries.map(|(key, entry)| is_moved_tag(entry, record, key)));
     match by_tag.contains(&true) && !by_tag.contains(&false) {
-        true => "wait for the next image of the tag, or pin a good version in git",
-        false => "push a fix",
+        true => "wait for the next image of the tag, or pin a good version in git".to_owned(),
+        false => "push a fix".to_owned(),
     }
 }
 

@@ -9,11 +9,14 @@ use serde_json::Value;
 use crate::config::stack_settings::{Block, listed_files};
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::storage::mounts::writable_by;
 use crate::stacks::model::{Model, inside};
 use crate::stacks::stack::Stacks;
-use crate::state::Record;
-use crate::sys::disk::fs::real;
+use crate::state::host_files::HostFiles;
+use crate::state::{Record, ServiceRecord, releases};
+use crate::sys::disk::fs::{read_bounded, real};
+use crate::text::list::join_first;
 use crate::text::sanitize::shell_word;
 
 /// The compose services that can write each such file, by its path in the repository.
@@ -47,6 +50,34 @@ pub fn writers(stacks: &Stacks, record: &Record, top: &Path) -> Writers {
         }
     }
     writers
+}
+
+/// The advice for a compose service that has failed on an earlier version, as after `git revert`, if a
+/// listed file has been rewritten since that version ran. Only a rollback brings the file back too.
+pub fn way_back(scope: RunScope<'_>, record: &Record, key: &ServiceKey) -> Option<String> {
+    let (state, name) = (&scope.cx.state, scope.name());
+    let (failed, present) = (&record.last_quarantine(key)?.target, record.service(key)?);
+    let mut known = HostFiles::of(state, name).ok().filter(|it| !it.replaced.is_empty())?;
+    for release in releases::load(state, name).iter().rev().filter(|it| it.id < record.release) {
+        let has_failed = |it: &&ServiceRecord| {
+            it.runs_as(failed) || it.image_id == failed.image_id && it.image_id != present.image_id
+        };
+        let version = release.service(key).filter(has_failed);
+        let Some(entry) = version.and_then(|it| known.find(key, it)) else { continue };
+        let is_rewritten = |path: &&String| {
+            let old = entry.content(path).unwrap_or_default();
+            !read_bounded(&scope.top().join(path), old.len() as u64).is_ok_and(|now| now == old)
+        };
+        let paths = Vec::from_iter(entry.paths().filter(is_rewritten).cloned());
+        let (files, id) = (join_first(&paths, ", "), release.id);
+        return (!paths.is_empty()).then(|| {
+            format!(
+                "that version last ran with an earlier content of {files}, which no commit brings \
+                 back: `renew rollback {name} --to {id}` restores both, without the settings made since"
+            )
+        });
+    }
+    None
 }
 
 /// Offers the line that makes a configuration of the file at `path`, for the stack that mounts it.
