@@ -485,6 +485,7 @@ fn observe_mode_changes_nothing() {
     let next = THREE.replace("web:1", "web:2");
     let head = sandbox.git(&sandbox.host, &["rev-parse", "HEAD"]);
     sandbox.commit(&[("compose.yaml", &next), ("README", "Free.\n")], "web 2");
+    sandbox.heal_all();
     sandbox.docker(["stop", "-t", "0", &before["db"][0]]);
     sandbox.docker(["rm", "-f", &before["cache"][0]]);
     let run = sandbox.plan_then_sync(0);
