@@ -45,6 +45,9 @@ project, a changed network or such a file too. `renew status` gives the line.
 After a restore of data, a branch that has moved back waits for it too.
 Accepting that lets all services follow the branch.
 
+It lets renew delete a container that has a database outside every mount. That
+consent holds for good, for that path of that compose service.
+
 A writable mount of the git directory or the state directory (such as .:/app)
 lets that container take over this host. Once accepted, it stays accepted for
 as long as the compose service has such a mount.

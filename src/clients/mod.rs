@@ -29,6 +29,7 @@ use crate::docker::digest::Digest;
 use crate::docker::engine::{Container, ContainerId, DEFAULT_HOST, Engine, Image, Info};
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{RegistryClient, RegistryError};
+use crate::docker::unmounted::Search;
 use crate::lease::Slot;
 use crate::problem::Problem;
 use crate::state::{Silences, StateDir};
@@ -168,6 +169,8 @@ pub struct Clients<'a> {
     pub(crate) found_idle: RefCell<BTreeSet<ContainerId>>,
     /// The hashes of the files that were read back, by container id and path; `None` if unknown.
     pub(crate) copied_files: RefCell<BTreeMap<(String, String), Option<String>>>,
+    /// The latest search for databases in each container.
+    pub(crate) searches: RefCell<BTreeMap<ContainerId, Search>>,
     /// True once a container's process was found under the id that the engine gives it.
     pub(crate) sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
@@ -218,6 +221,7 @@ impl<'a> Clients<'a> {
             successors: RefCell::default(),
             found_idle: RefCell::default(),
             copied_files: RefCell::default(),
+            searches: RefCell::default(),
             sees_processes: Cell::new(false),
             sizes: RefCell::default(),
             tracker: RefCell::default(),

@@ -13,6 +13,7 @@ pub mod reference;
 pub mod registry;
 pub mod swarm;
 pub mod temporary_name;
+pub(crate) mod unmounted;
 
 pub use crate::text::dotenv;
 

@@ -13,8 +13,6 @@ macro_rules! later_causes {
 later_causes! {
     /// A container that was healthy has [failed its check for two minutes](rules/notices.md#a-container-that-stays-unhealthy).
     STAYS_UNHEALTHY = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
-    /// A container has written a database outside every mount, so its next update deletes that.
-    DATA_IN_CONTAINER = "data_in_container" in Doctor: "Pause the service, stop the container, copy the folder out with `docker cp`, and mount it there.";
     /// A rollback has left a tracked file otherwise than the old version had it, since [a container has written it](rules/git.md#a-written-file-in-a-rollback).
     FILE_NOT_RESTORED = "file_not_restored" in Running: "Stop the container and restore the file as the message says. For a mere configuration, list it under `git_wins` in `x-renew`.";
     /// A rollback has given a file under [`git_wins`](rules/git.md#a-written-file-that-is-configuration) its earlier content, which lacks the settings made since.

@@ -449,6 +449,15 @@ mod tests {
     }
 
     #[test]
+    fn databases_in_containers_are_part_of_the_first_format() {
+        let golden = include_str!("../../tests/golden/service-record-v1-unmounted.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert_eq!((record.pending.searched["c1"].len(), record.pending.disposable.len()), (3, 1));
+        let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
+        assert_eq!(json(&record.render()), json(golden.as_bytes()));
+    }
+
+    #[test]
     fn a_newer_format_is_refused_and_a_broken_file_is_lost() {
         let newer = format!("{{\"format\": {}}}", FORMAT + 1);
         let problem = Record::parse(newer.as_bytes(), Path::new("f")).unwrap_err();

@@ -1,9 +1,7 @@
 //! The keys of the warnings that `acknowledge` can silence.
 
 use super::ValueError;
-use crate::problem::{
-    Cause, DATA_IN_CONTAINER, ROUTER_TAKEN, SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY,
-};
+use crate::problem::{Cause, ROUTER_TAKEN, SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY};
 use crate::text::suggest::nearest;
 
 /// The key of every warning that can be silenced.
@@ -21,9 +19,12 @@ pub(crate) const KEYS: &[&str] = &[
     "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
-    STAYS_UNHEALTHY.key(), DATA_IN_CONTAINER.key(), SITE_SILENT.key(), ROUTER_TAKEN.key(),
+    STAYS_UNHEALTHY.key(), SITE_SILENT.key(), ROUTER_TAKEN.key(),
     SITE_UNCHECKED.key(),
 ];
+
+/// The keys that name no warning, and that existing lists may have. They silence nothing.
+const RETIRED: &[&str] = &["data_in_container"];
 
 /// The warnings that are told apart by service. So are those with a later cause. The others concern the
 /// host as a whole.
@@ -55,7 +56,7 @@ pub(crate) fn can_be_silenced(key: &str) -> bool {
 pub(crate) fn cause_of(word: &str) -> Result<Cause, ValueError> {
     let key = word.to_ascii_lowercase();
     let cause = Cause::from_key(&key);
-    if can_be_silenced(&key) {
+    if can_be_silenced(&key) || RETIRED.contains(&key.as_str()) {
         return Ok(cause);
     }
     if !matches!(cause, Cause::Unknown(_)) {
@@ -82,8 +83,7 @@ mod tests {
         let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
         for key in KEYS {
             let cause = Cause::from_key(key);
-            let later =
-                [STAYS_UNHEALTHY, DATA_IN_CONTAINER, SITE_SILENT, SITE_UNCHECKED, ROUTER_TAKEN];
+            let later = [STAYS_UNHEALTHY, SITE_SILENT, SITE_UNCHECKED, ROUTER_TAKEN];
             let is_later = later.iter().any(|it| it.is(key));
             assert!(Cause::ALL.contains(&cause) || is_later, "{key}");
             let start = if is_of_services(&cause) { "| a service" } else { "| the host" };

@@ -61,6 +61,17 @@ impl Action {
         self.step == Step::Remove && self.gist == Gist::OnlyStops
     }
 
+    /// Returns true if it replaces or removes containers, provided that there are any. A start replaces
+    /// those that count as missing, unless it adds a replica.
+    pub(crate) fn deletes(&self) -> bool {
+        match self.step {
+            Step::Recreate => true,
+            Step::Start => self.makes() && self.image.running.is_none(),
+            Step::Remove => !self.only_stops(),
+            Step::Signal | Step::Nothing => false,
+        }
+    }
+
     /// The name of its step in all output.
     pub(crate) fn verb(&self) -> &'static str {
         if self.only_stops() { Action::STOP } else { self.step.name() }

@@ -5,6 +5,7 @@ mod danger;
 mod dangers;
 mod removal;
 mod renamed;
+mod unmounted;
 
 pub use danger::{Danger, DangerKind};
 pub use dangers::{changed_topology, dangers, exposing};
@@ -108,6 +109,12 @@ fn started_as_it_was(
     observed: &Observed,
 ) -> Option<Action> {
     let key = action.key();
+    // A start without its network would end in a new container.
+    if observed.unmounted.iter().any(|data| data.key == key)
+        && observed.containers_of(&key).any(|it| !it.is_up() && !it.lost_networks.is_empty())
+    {
+        return None;
+    }
     let healed = action_for(&key, at_rest(desired).service(&key)?, memory, observed);
     (healed.starts_again() && (action.step == Step::Recreate || action.starts_again()))
         .then_some(healed)

@@ -21,6 +21,7 @@ mod sharing;
 mod stop_tool;
 mod ties;
 mod types;
+mod unmounted;
 mod waits;
 
 #[cfg(test)]
@@ -51,6 +52,8 @@ pub use types::{
     DesiredStack, ImageFact, KeptImage, KeptUntil, Lifetime, Memory, Observed, Orphans,
     ProjectMemory, Registry, Renamed, SealedSecret, ServiceMemory,
 };
+pub use unmounted::UnmountedData;
+pub(crate) use unmounted::{Database, DatabaseFormat};
 pub use waits::{HealingPlan, Wait, Waits, at_rest, is_change, put_off, resting};
 
 use dependents::follow;

@@ -11,6 +11,7 @@ use super::mounts::{Mount, MountSource, Mounts};
 use super::policy::{Changes, Policy};
 use super::sharing::{Join, Tie};
 use super::stop_tool::StopTool;
+use super::unmounted::UnmountedData;
 use crate::decide::version::VersionChange;
 
 /// The state that git declares, resolved by compose.
@@ -285,6 +286,8 @@ pub struct Observed {
     pub never_stopped: BTreeSet<ServiceKey>,
     /// Compose services that stay down since a person has stopped or removed them, each with those containers.
     pub stopped: BTreeMap<ServiceKey, BTreeSet<String>>,
+    /// The databases that would be deleted with their containers.
+    pub unmounted: Vec<UnmountedData>,
 }
 
 impl Observed {

@@ -84,11 +84,6 @@ impl Engine {
         Ok(Engine { http, socket, limits, version: format!("{major}.{minor}") })
     }
 
-    /// The same engine with another limit for a request that only reads.
-    pub(crate) fn with_read_limit(&self, read: Duration) -> Engine {
-        Engine { limits: EngineTimeouts { read, ..self.limits }, ..self.clone() }
-    }
-
     /// The API version in use, such as `1.41`.
     pub fn api_version(&self) -> &str {
         &self.version
@@ -181,6 +176,11 @@ impl Engine {
 
     pub(super) fn send(&self, request: &Request) -> Result<Response, EngineError> {
         self.http.send(request).map_err(|cause| EngineError::from_http(&self.socket, cause))
+    }
+
+    /// The same, but a long answer is cut short.
+    pub(super) fn send_for_start(&self, request: &Request) -> Result<Response, EngineError> {
+        self.http.start(request).map_err(|cause| EngineError::from_http(&self.socket, cause))
     }
 }
 

@@ -21,7 +21,7 @@ mod visits;
 mod wire;
 
 pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
-pub(crate) use containers::archive::ContainerFile;
+pub(crate) use containers::archive::{ContainerFile, FileStart};
 pub(crate) use containers::exec::{ExecId, exec_exit_code, start_exec};
 pub(crate) use containers::helper::{create_helper, remove_helper};
 pub(crate) use containers::hooks::{Aliases, HOOK, NewHook, has_begun};
@@ -30,7 +30,7 @@ pub use containers::logs::{LogTail, log_tail};
 pub(crate) use containers::outgoing::{Outgoing, usual_name};
 pub(crate) use containers::shown::Shown;
 pub(crate) use containers::stats::usage;
-pub(crate) use containers::written::written_paths;
+pub(crate) use containers::written::{Written, written_paths};
 pub(crate) use distribution::DigestLookup;
 pub(crate) use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;

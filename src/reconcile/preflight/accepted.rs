@@ -4,12 +4,12 @@
 //! another folder. Such a refusal is a `Danger`. The record (the service's state file) stores each
 //! acceptance as the fingerprint of its refusal. An acceptance must not cover a later change, so it
 //! ends when its refusal is gone. The acceptance of a moved mount also ends when the old version
-//! returns to the old place.
+//! returns to the old place. Only that of a database in a container's own layer holds for good.
 
 use std::collections::BTreeSet;
 
 use crate::decide::plan::{
-    Action, Danger, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
+    Action, Danger, Database, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
 };
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::topology::follow_volume_names;
@@ -58,6 +58,14 @@ pub fn still_accepted(
     record.accepted.intersection(&found).cloned().collect()
 }
 
+/// Replaces the acceptances of a `record` by those that `remain`. The databases among the others may be
+/// lost from now on.
+pub fn keep_only(record: &mut Record, remain: BTreeSet<String>) {
+    let databases = record.accepted.difference(&remain).filter(|it| Database::is_named_by(it));
+    record.pending.disposable.extend(databases.cloned());
+    record.accepted = remain;
+}
+
 /// Notes that a compose service is about to be created on the mounts that were accepted for it.
 pub fn use_mounts(record: &mut Record, key: &ServiceKey) {
     let own = record.accepted.iter().filter(|it| moves_mount_of(it, key));
@@ -74,7 +82,7 @@ pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
         ended.extend(given.dangers.iter().cloned());
         consent.end();
     }
-    record.accepted.retain(|it| !ended.contains(it));
+    keep_only(record, &record.accepted - &ended);
 }
 
 /// The fingerprints of the mounts to which a compose service has moved before.

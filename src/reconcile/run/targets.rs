@@ -40,6 +40,7 @@ pub mod settled;
 pub mod started_by_hand;
 mod tied;
 mod unfinished;
+mod unmounted;
 mod versions;
 pub mod waits;
 
@@ -51,7 +52,8 @@ use crate::config::Service;
 use crate::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use crate::decide::needs::{DECLARED, Graph};
 use crate::decide::plan::{
-    Action, Changes, Danger, Desired, Observed, ServiceKey, Waits, plan, refuse_for, ties,
+    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, Waits, plan, refuse_for,
+    ties,
 };
 use crate::decide::quarantine::Released;
 use crate::problem::{Cause, Problem};
@@ -72,7 +74,7 @@ use files::{encrypted_env, encrypted_files, git_wins, missing_file, reloading, s
 use images::{mounted_images, unpulled};
 
 /// The most polls that `Target::observe` makes before it gives up. Changed ids of mounted images, a
-/// new wait and the image of that wait each need one more poll.
+/// new wait, the image of that wait and a database in a container each need one more poll.
 const OBSERVATIONS_MAX: usize = 10;
 
 /// The resolved stacks of a service, with their fallback.
@@ -107,6 +109,8 @@ pub struct Target {
     pub git_wins: git_wins::Writers,
     /// The refusals to start a renamed compose service without its data, as of the latest observation.
     abandoned: Vec<Danger>,
+    /// The databases that would be deleted with their containers, as of the latest observation.
+    unmounted: Vec<UnmountedData>,
     /// Details on changed networks from the latest observation, for the text of a refusal.
     pub network_facts: networks::NetworkFacts,
     /// The files that containers made in another directory would lose, also for that text.
@@ -167,6 +171,7 @@ impl Target {
         let mut target = Target {
             git_wins,
             abandoned: Vec::new(),
+            unmounted: Vec::new(),
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
             contested: cx.worktree.contested(scope.name()),
@@ -259,6 +264,7 @@ impl Target {
                     .extend(self.decision.going_back().filter(is_removed).cloned());
             }
             self.learn_of_orphans(scope, &observation);
+            observation.observed.unmounted.clone_from(&self.unmounted);
             self.add_observed_waits(scope, record, &mut observation)?;
             if self.choose_fallback(scope, record, Some(&observation))? {
                 continue;
@@ -280,6 +286,13 @@ impl Target {
             let old = observation.outgoing.iter().map(|container| container.key());
             observation.observed.never_stopped =
                 old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
+            // The search goes by the waits, and a refusal makes further changes wait.
+            let exempt = self.exempt(scope, record, &self.decision)?;
+            self.find_unmounted(scope, &exempt, &mut observation)?;
+            if self.unmounted != observation.observed.unmounted {
+                self.unmounted = observation.observed.unmounted;
+                continue;
+            }
             return Ok(observation);
         }
         let message = "its containers or images are different at every look";

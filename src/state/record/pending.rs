@@ -11,7 +11,7 @@ use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::move_over::MoveOver;
 use super::sites::SitesBefore;
-use crate::decide::plan::{DesiredService, ServiceKey};
+use crate::decide::plan::{Database, DesiredService, ServiceKey};
 use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::storage::file::is_zero;
 use crate::sys::sha256::sha256;
@@ -45,6 +45,12 @@ pub struct Pending {
     pub(crate) shared_tags: Vec<SharedTag>,
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) consent: Consent,
+    /// The databases in the own layer of the containers that were searched for a change, by container id.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) searched: BTreeMap<String, BTreeSet<Database>>,
+    /// The fingerprints of such databases that may be lost at every change.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) disposable: BTreeSet<String>,
     /// What the compose services found that have moved over from another directory.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) moves_over: Vec<MoveOver>,

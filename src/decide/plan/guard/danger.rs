@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::plan::action::{Action, Reason, Step};
+use crate::decide::plan::unmounted::Database;
 
 /// The way out of a change that leaves data behind. Without the pause, the daemon would start a
 /// container again that was stopped for the copy.
@@ -62,6 +63,8 @@ pub enum DangerKind {
     SealedSecret,
     /// The file of a secret that containers have would turn into ciphertext.
     SealedInPlace,
+    /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
+    DataInContainer,
 }
 
 impl DangerKind {
@@ -79,6 +82,7 @@ impl DangerKind {
             DangerKind::Removal => "removal",
             DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
             DangerKind::BranchMovedBack => "branch_moved_back",
+            DangerKind::DataInContainer => Database::REFUSAL,
         }
     }
 }
@@ -116,6 +120,7 @@ impl Danger {
             DangerKind::MountMoved if action.image.running.is_none() => action.makes(),
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            DangerKind::DataInContainer => action.deletes(),
             DangerKind::BranchMovedBack => false,
             // The file must not move, whatever `files_action` makes of that.
             DangerKind::SealedInPlace => action.step != Step::Remove,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::danger::{Danger, DangerKind, MOVE_DATA};
 use super::removal::{removal, scaled_to_zero};
 use super::renamed::renamed_project;
+use super::unmounted::unmounted_databases;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
@@ -31,6 +32,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(not_allowed(stack));
         found.extend(exposing(stack));
     }
+    found.extend(unmounted_databases(desired, observed));
     for danger in found.iter_mut().filter(|it| it.kind == DangerKind::MountMoved) {
         // A copy would overwrite what has been written to one of them.
         if memory.accepted.contains(&once_used(&danger.fingerprint)) {

@@ -1,5 +1,6 @@
 //! Lists the files that a container has written outside its mounts, as `docker diff` does.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -9,8 +10,13 @@ use crate::docker::engine::error::EngineError;
 use crate::docker::engine::types::ContainerId;
 use crate::sys::net::http::{Method, escape};
 
-/// The `Kind` of a path that the container has removed.
-const DELETED: u8 = 2;
+/// The way in which a container has written a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Written {
+    /// Its image has that path too.
+    Changed,
+    Added,
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -27,7 +33,7 @@ pub(crate) fn written_paths(
     engine: &Engine,
     id: &ContainerId,
     limit: Duration,
-) -> Result<Vec<String>, EngineError> {
+) -> Result<BTreeMap<String, Written>, EngineError> {
     let route = format!("/containers/{}/changes", escape(id.as_str()));
     let answer = engine.send(&engine.request(Method::Get, &route, limit))?;
     let changes: Option<Vec<Change>> = match answer.head.status {
@@ -36,5 +42,11 @@ pub(crate) fn written_paths(
         404 => None,
         _ => return Err(refusal(&route, &answer)),
     };
-    Ok(changes.into_iter().flatten().filter(|it| it.kind != DELETED).map(|it| it.path).collect())
+    let mut written = BTreeMap::new();
+    for Change { path, kind } in changes.into_iter().flatten() {
+        // The engine's `ChangeType`, in which 2 stands for a removal.
+        let how = [Written::Changed, Written::Added].get(usize::from(kind)).copied();
+        written.extend(how.map(|how| (path, how)));
+    }
+    Ok(written)
 }

@@ -31,7 +31,7 @@ use crate::problem::Problem;
 use crate::reconcile::images::prune::supersede;
 use crate::reconcile::images::{pulled_tags, tags};
 use crate::reconcile::moved_data::move_over;
-use crate::reconcile::preflight::accepted::still_accepted;
+use crate::reconcile::preflight::accepted::{keep_only, still_accepted};
 use crate::reconcile::record::{Deployment, after_run, opened_files};
 use crate::reconcile::report::ServiceReport;
 use crate::reconcile::run::applied::Applied;
@@ -106,7 +106,8 @@ pub fn store(
     // refusals to replace tracked files which were written on this host.
     let mut own = unplanned_dangers(scope, target);
     own.extend(written_files::of_order(scope, target, &new).unwrap_or_default());
-    new.accepted = still_accepted(&new, &target.stacks, &target.desired, observation, own);
+    let remaining = still_accepted(&new, &target.stacks, &target.desired, observation, own);
+    keep_only(&mut new, remaining);
     number_release(scope, plan, old, applied, &mut new);
     // End a consent by commit that is used up, and note what a rolled back version has left in the
     // places of moved data.

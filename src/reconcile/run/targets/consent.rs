@@ -138,9 +138,12 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
     if refused.is_empty() {
         return Some(refused);
     }
-    // Only the refusals that a planned change would run into count.
+    // Only the refusals that a planned change would run into count. A repair may run into a database too.
     let changes = at.changes(observed);
-    refused.retain(|danger| changes.iter().any(|action| danger.is_caused_by(action)));
+    refused.retain(|danger| {
+        danger.kind == DangerKind::DataInContainer
+            || changes.iter().any(|action| danger.is_caused_by(action))
+    });
 
     // A commit may only accept the moves of mounts that git itself has edited. A mount also moves
     // if an image drops a `VOLUME`, or if somebody has changed a container or a link.
@@ -152,7 +155,10 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
     let of_edits = dangers(at.desired, &memory, &edited);
     let is_covered = |danger: &Danger| match danger.kind {
         DangerKind::MountMoved => of_edits.contains(danger),
-        DangerKind::ProjectRenamed | DangerKind::ProjectLeft | DangerKind::Network => true,
+        DangerKind::ProjectRenamed
+        | DangerKind::ProjectLeft
+        | DangerKind::Network
+        | DangerKind::DataInContainer => true,
         _ => false,
     };
     refused.iter().all(is_covered).then_some(refused)

@@ -150,7 +150,7 @@ impl Target {
 
     /// The compose services that get no further wait, such as for approval: those that go back to
     /// the release, and those that return to a new version because their rollback has failed too.
-    fn exempt(
+    pub(super) fn exempt(
         &self,
         scope: RunScope<'_>,
         record: &Record,

@@ -1,6 +1,7 @@
 //! The one implementation of [`Http`], on ureq. Settings that could surprise are set here, once:
 //! no redirects, no errors by status, small buffers, no proxy unless asked for.
 
+use std::io::Read;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -128,6 +129,15 @@ impl Client {
         let connector = UnixConnector { path: path.to_owned(), cancel: cancel.clone() };
         let agent = Agent::with_parts(common().build(), connector, NoNames);
         Client { agent, via: Via::Direct }
+    }
+
+    /// Reads an answer up to the limit of its request, and hangs up on the rest.
+    pub(crate) fn start(&self, request: &Request) -> Result<Response, HttpError> {
+        let (mut answer, mut body) = (self.run(request)?, Vec::new());
+        let read =
+            answer.body_mut().as_reader().take(request.body_bytes_max).read_to_end(&mut body);
+        read.map_err(|cause| error_from(cause.into(), request.timeout))?;
+        Ok(Response { head: head_of(&answer), body })
     }
 
     fn run(&self, request: &Request) -> Result<http::Response<Body>, HttpError> {
