@@ -39,14 +39,14 @@ as it is.
 It also lets git replace a tracked file that was written in a writable mount.
 The host's content is saved first, and `renew status` says where.
 
-With `approval_by_commit`, a commit can accept an edited mount, a renamed
-project, a changed network or such a file too. `renew status` gives the line.
-
 After a restore of data, a branch that has moved back waits for it too.
 Accepting that lets all services follow the branch.
 
 It lets renew delete a container that has a database outside every mount. That
 consent holds for good, for that path of that compose service.
+
+A commit can accept an edited mount, a renamed project, a changed network, such
+a file or such a database too. `renew status` gives the line.
 
 A writable mount of the git directory or the state directory (such as .:/app)
 lets that container take over this host. Once accepted, it stays accepted for

@@ -70,7 +70,7 @@ pub(super) static ACCEPTED: ConfigField = field(
     "services[].accepted",
     FieldType::List(&FieldType::Text),
     Preset::Nothing,
-    "the IDs of refused changes that this commit accepts; needs `approval_by_commit` in renew.json",
+    "the IDs of refused changes that this commit accepts; has no effect under `contained`",
 )
 .commit_may(Set);
 
@@ -314,8 +314,8 @@ static TABLE: &[ConfigField] = &[
         "a moved tag is taken only after this host has seen one digest behind it for this long").overridable().commit_may(Tighten),
     field("services[].approval", FieldType::Choice(choice::Approval::WORDS), Is("never"),
         "which changes wait for `renew approve`: `never`, a `major` version, all new `images`, or `always`").overridable().commit_may(Tighten),
-    field("services[].approval_by_commit", FieldType::Bool, Is("false"),
-        "in a stack's `x-renew`, `approved` also counts for the `approval` of renew.json, and `accepted` for `renew accept`"),
+    field("services[].approval_by_commit", FieldType::Bool, Described("only `accepted` counts"),
+        "with `true`, `approved` in a stack's `x-renew` also counts for the `approval` of renew.json; with `false`, not even `accepted` counts"),
     field("services[].build", FieldType::Bool, Is("false"),
         "build the images that have a `build:` section, from the commit being deployed").overridable(),
     field("services[].remove_orphans", FieldType::Bool, Is("false"),

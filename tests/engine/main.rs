@@ -76,7 +76,9 @@ mod data_guards {
     mod needless_questions;
     mod network_back;
     mod orphans;
+    mod sqlite_stack;
     mod stopped_orphans;
+    mod unmounted;
 }
 mod faults {
     pub mod concurrency;

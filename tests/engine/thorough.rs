@@ -97,6 +97,8 @@ mod data_guards {
     mod heirs;
     pub mod mounts;
     pub mod project_rename;
+    mod sqlite_stack;
+    mod unmounted_cases;
     pub mod vanished_mounts;
 }
 mod faults {

@@ -80,8 +80,8 @@ pub struct Service {
     pub image_check_every: Duration,
     /// True if containers of compose services that left the stack are removed.
     pub remove_orphans: bool,
-    /// True if a commit may approve a change that the configuration asks about.
-    pub approval_by_commit: bool,
+    /// What a commit may allow in place of a person on the host.
+    pub approval_by_commit: ByCommit,
     /// The endpoints that are asked before a running container stops.
     pub health: Health,
     /// The lock shared with other hosts.
@@ -156,6 +156,17 @@ pub struct Timeouts {
     pub up: Duration,
     /// A script.
     pub script: Duration,
+}
+
+/// The meanings of `approval_by_commit`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ByCommit {
+    /// It is `false`.
+    Nothing,
+    /// It is left out: `accepted` in `x-renew` counts.
+    Refusals,
+    /// It is `true`: `approved` also counts for the `approval` of the configuration.
+    RefusalsAndApprovals,
 }
 
 impl Service {
@@ -353,7 +364,11 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
         remove_orphans: reader.flag_or_preset("remove_orphans"),
-        approval_by_commit: reader.flag_or_preset("approval_by_commit"),
+        approval_by_commit: match reader.flag("approval_by_commit") {
+            Some(false) => ByCommit::Nothing,
+            None => ByCommit::Refusals,
+            Some(true) => ByCommit::RefusalsAndApprovals,
+        },
         health: read_health(reader),
         lease: lease::read(reader, config_dir),
         verify: Verify {

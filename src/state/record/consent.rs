@@ -29,7 +29,7 @@ pub(crate) struct ConsentRequest {
     pub id: String,
     /// What would be left behind or stopped, for people.
     pub changes: Vec<String>,
-    /// The compose file whose `x-renew` is to list it; `None` without `approval_by_commit`.
+    /// The compose file whose `x-renew` is to list it; `None` if `approval_by_commit` is false.
     pub file: Option<String>,
 }
 
@@ -78,7 +78,7 @@ impl ConsentRequest {
                     self.id
                 )
             }
-            None => "could accept the change too if renew.json had \"approval_by_commit\": true"
+            None => "could accept the change too if renew.json did not have \"approval_by_commit\": false"
                 .to_owned(),
         };
         format!("a commit {by_commit}; accepting does not carry the data over")

@@ -294,7 +294,9 @@ impl Host {
 }
 
 fn stack(sandbox: &Sandbox, Cell { state, change, .. }: Cell) -> Value {
-    let mut db = compose_service(PROGRAM);
+    let database =
+        if state == State::Unmounted { r"printf 'SQLite format 3\0' >/own.db; " } else { "" };
+    let mut db = compose_service(&format!("{database}{PROGRAM}"));
     let ledger = format!("{}/ledger:/ledger:ro", sandbox.root().display());
     let mode = if change == Change::StatelessBuild { "ro" } else { "rw" };
     let [cache, data] = ["cache", "data"].map(|name| format!("{name}:/{name}:{mode}"));

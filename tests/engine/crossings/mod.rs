@@ -39,7 +39,8 @@ const SEAMS: &str = "Window:MovedTag:Pull Approval:MovedTag:Up Approval:GitTag:R
     Window:Sealed:LostState SharedFile:File:RenamedService Paused:StatelessBuild:RenamedFolder \
     Gate:StatelessBuild:RenamedService Quarantined:StatelessBuild:RenamedFolder \
     Window:MovedTag:RenamedService Refused:GitTag:Removed Script:StatelessBuild:RenamedService \
-    Stopped:File:Up Stopped:Variable:RenamedService Stopped:MovedTag:BesideDaemon";
+    Stopped:File:Up Stopped:Variable:RenamedService Stopped:MovedTag:BesideDaemon \
+    Unmounted:MovedTag:RenamedService Unmounted:File:TornFile";
 
 /// The number of cells that run at once.
 const LANES: usize = 6;

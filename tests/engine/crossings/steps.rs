@@ -41,7 +41,8 @@ pub fn run(cell: Cell) {
     } else if !matches!(cell.state, State::Backup | State::Paused | State::FailedRollback) {
         host.check(host.version() == Some(OLD), "the old version must run meanwhile");
         // These protect a running container from any stop.
-        let is_guarded = matches!(cell.state, State::Gate | State::Script | State::Lease);
+        let is_guarded =
+            matches!(cell.state, State::Gate | State::Script | State::Lease | State::Unmounted);
         host.check(is_guarded || host.has_whole_file(), "its mounted file must be whole");
     }
 
@@ -144,7 +145,7 @@ fn begin_wait(host: &mut Host) {
         }
         State::Quarantined => sandbox.write("ledger/fails", &format!("*{NEW}*")),
         State::FailedRollback => sandbox.write("ledger/fails", "*"),
-        State::SharedFile | State::Held => {}
+        State::Unmounted | State::SharedFile | State::Held => {}
     }
     host.push_version(NEW);
     host.renew("sync");
@@ -245,7 +246,12 @@ fn end_wait(host: &mut Host) {
             host.renew(&format!("retry {}", host.folder));
         }
         State::ApprovalInGit => return approve_by_commit(host),
-        State::Approval | State::Stopped | State::Paused | State::Refused | State::Held => {}
+        State::Approval
+        | State::Stopped
+        | State::Paused
+        | State::Refused
+        | State::Unmounted
+        | State::Held => {}
     }
     for _ in 0..3 {
         host.renew("sync");

@@ -52,6 +52,8 @@ axis! {
         NoSnapshot,
         /// The commit also moves a mount.
         Refused,
+        /// The container has a database outside every mount.
+        Unmounted,
         /// Another service has failed with the mounted file.
         SharedFile,
         Quarantined,
@@ -112,7 +114,7 @@ impl State {
             State::Job => &["Job"],
             State::Download => &["Download"],
             State::Lease => &["LeaseSlot", "Lease", "Turn"],
-            State::Gate | State::Refused => &["Refusal"],
+            State::Gate | State::Refused | State::Unmounted => &["Refusal"],
             State::Script => &["Script"],
             State::Backup => &["Tool"],
             State::Stopped => &["Stop"],
@@ -211,7 +213,7 @@ impl Cell {
             (State::Stopped, Event::LostState | Event::Left) => {
                 "without the record, only the engine's short memory tells of the stop"
             }
-            (Gate | Script | State::Backup, Event::Removed) => {
+            (Gate | Script | State::Backup | State::Unmounted, Event::Removed) => {
                 "these protect a container, and end with it"
             }
             (State::Download, Event::LostState | Event::Left) => "the download ends with the state",

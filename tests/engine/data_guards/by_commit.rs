@@ -1,13 +1,9 @@
 //! `accepted` in a stack's `x-renew`.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::change::asking::{closed_window, configure, events, push, running, web};
 use crate::support::{Sandbox, text};
-
-fn allowed() -> Value {
-    json!({ "approval_by_commit": true })
-}
 
 /// A stack whose `web` keeps its data in this `volume`, beside a compose service with this `tag`.
 fn stack(volume: &str, tag: &str) -> String {
@@ -38,7 +34,7 @@ fn has_volume(sandbox: &Sandbox, name: &str) -> bool {
 
 #[test]
 fn the_line_of_the_notice_accepts_that_change_once() {
-    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let Some(sandbox) = running(json!({}), &stack("old", "1")) else { return };
     // The neighbour goes ahead, and so makes a new release.
     let moved = stack("new", "2");
     push(&sandbox, &moved);
@@ -68,28 +64,30 @@ fn the_line_of_the_notice_accepts_that_change_once() {
 
 #[test]
 fn it_counts_only_while_git_lists_it_and_the_host_allows_it() {
-    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let Some(sandbox) = running(json!({}), &stack("old", "1")) else { return };
     let moved = stack("new", "1");
     push(&sandbox, &moved);
     let line = offered_line(&sandbox);
-    configure(&sandbox, json!({ "approval_by_commit": true, "windows": closed_window() }));
+    configure(&sandbox, json!({ "windows": closed_window() }));
     push_with(&sandbox, &moved, &line);
     sandbox.renew(["sync"]).expect(0);
     push(&sandbox, &moved);
-    configure(&sandbox, allowed());
+    configure(&sandbox, json!({}));
     assert_eq!(offered_line(&sandbox), line);
 
     push_with(&sandbox, &moved, &line);
-    configure(&sandbox, json!({}));
+    configure(&sandbox, json!({ "approval_by_commit": false }));
     sandbox.renew(["sync"]).expect(3).shows(&["approval_by_commit"]);
-    configure(&sandbox, json!({ "approval_by_commit": true, "contained": {} }));
-    sandbox.renew(["sync"]).expect(3);
-    assert_eq!(
-        sandbox.renew(["status", "--json"]).json()["services"][0]["acceptance"],
-        json!(null)
-    );
+    for settings in
+        [json!({ "contained": {} }), json!({ "approval_by_commit": true, "contained": {} })]
+    {
+        configure(&sandbox, settings);
+        sandbox.renew(["sync"]).expect(3);
+        let status = sandbox.renew(["status", "--json"]).json();
+        assert_eq!(status["services"][0]["acceptance"], json!(null));
+    }
 
-    configure(&sandbox, allowed());
+    configure(&sandbox, json!({}));
     push_with(&sandbox, &moved.replace(":/data'", ":/data', '.:/app'"), &line);
     assert!(!refused(&sandbox).contains("accepted: "), "no commit may expose the repository");
     assert!(has_volume(&sandbox, "old"));
@@ -98,7 +96,7 @@ fn it_counts_only_while_git_lists_it_and_the_host_allows_it() {
 #[test]
 fn it_covers_a_changed_network_and_a_renamed_project() {
     let mut file = stack("old", "1");
-    let Some(sandbox) = running(allowed(), &file) else { return };
+    let Some(sandbox) = running(json!({}), &file) else { return };
     for more in ["networks: {default: {internal: true}}\n", "name: SANDBOX-store\n"] {
         file += more;
         push(&sandbox, &file);
@@ -110,8 +108,34 @@ fn it_covers_a_changed_network_and_a_renamed_project() {
 }
 
 #[test]
+fn an_accepted_change_still_waits_for_the_approval_of_the_host() {
+    let old = stack("old", "1");
+    let renamed = old.replacen("web:1", "web:2", 1) + "name: SANDBOX-store\n";
+    let rewired = old.clone() + "networks: {default: {internal: true}}\n";
+    let Some(sandbox) = running(json!({}), &old) else { return };
+    for (approval, file) in [("always", stack("new", "1")), ("always", rewired), ("major", renamed)]
+    {
+        let before = sandbox.ids();
+        configure(&sandbox, json!({ "per_service": { "web": { "approval": approval } } }));
+        push(&sandbox, &file);
+        sandbox.renew(["sync"]);
+        let status = sandbox.renew(["status", "--json"]).json();
+        let [accepted, approved] =
+            ["acceptance", "approval"].map(|it| &status["services"][0][it]["id"]);
+        assert!(accepted.is_string() && approved.is_string(), "{file}: {status:#}");
+        let both = format!("[{accepted}, {approved}]");
+        push_with(&sandbox, &file, &format!("accepted: {both}\n  approved: {both}"));
+        sandbox.renew(["sync", "--json"]).shows(&["needs_approval"]);
+        assert_eq!(sandbox.ids()["web"], before["web"], "{file}");
+    }
+    sandbox.renew(["approve", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.version("web").starts_with("web:2 "));
+}
+
+#[test]
 fn a_line_covers_neither_other_data_nor_a_change_that_was_reverted() {
-    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let Some(sandbox) = running(json!({}), &stack("old", "1")) else { return };
     let renamed = |volume| stack(volume, "1") + "name: SANDBOX-store\n";
     push(&sandbox, &renamed("old"));
     push_with(&sandbox, &renamed("new"), &offered_line(&sandbox));
@@ -119,7 +143,7 @@ fn a_line_covers_neither_other_data_nor_a_change_that_was_reverted() {
 
     push(&sandbox, &stack("new", "1"));
     let line = offered_line(&sandbox);
-    configure(&sandbox, json!({ "approval_by_commit": true, "windows": closed_window() }));
+    configure(&sandbox, json!({ "windows": closed_window() }));
     for volume in ["new", "old"] {
         push_with(&sandbox, &stack(volume, "1"), &line);
         sandbox.renew(["sync"]).expect(0);
@@ -130,7 +154,7 @@ fn a_line_covers_neither_other_data_nor_a_change_that_was_reverted() {
 
 #[test]
 fn the_failure_of_a_neighbour_does_not_hide_the_line() {
-    let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+    let Some(sandbox) = running(json!({}), &stack("old", "1")) else { return };
     push(
         &sandbox,
         &stack("new", "2").replace(":2'", ":2', restart: always, command: [sh, -c, 'exit 1']"),
@@ -146,7 +170,7 @@ fn the_failure_of_a_neighbour_does_not_hide_the_line() {
 #[test]
 fn a_mount_that_git_has_not_edited_gets_no_line() {
     let mounting = |more| web("1", &format!("    volumes: ['../first:/data', {more}]\n"));
-    let Some(sandbox) = running(allowed(), &mounting("")) else { return };
+    let Some(sandbox) = running(json!({}), &mounting("")) else { return };
     let other = sandbox.fill(&mounting("").replace("first", "other"));
     std::fs::write(sandbox.host.join("by-hand.yaml"), other).expect("a file");
     sandbox.compose(["-f", "by-hand.yaml", "up", "-d"]);
@@ -181,7 +205,7 @@ fn the_consent_to_a_moved_mount_ends_with_its_rollback() {
     let crashing = stack("new", "1")
         .replace("    volumes:", "    command: ['false']\n    restart: always\n    volumes:");
     for by_commit in [true, false] {
-        let Some(sandbox) = running(allowed(), &stack("old", "1")) else { return };
+        let Some(sandbox) = running(json!({}), &stack("old", "1")) else { return };
         push(&sandbox, &crashing);
         let line = offered_line(&sandbox);
         if by_commit {

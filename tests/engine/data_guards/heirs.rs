@@ -62,7 +62,7 @@ fn renamed(image: &str) -> String {
 
 #[test]
 fn a_rename_waits_with_its_client_until_a_commit_accepts_it() {
-    let Some(sandbox) = running(json!({ "approval_by_commit": true })) else { return };
+    let Some(sandbox) = running(json!({})) else { return };
     sandbox.shell_in("db", "echo row >/data/rows");
     let before = sandbox.ids();
     push(&sandbox, &renamed("db:2"), &stack("two", &[SIDE]));

@@ -199,30 +199,3 @@ fn a_container_that_the_list_of_a_full_disk_calls_exited_has_its_real_health() {
     let health = Vec::from_iter(parts.map(|it| text(it, "/health")));
     assert_eq!(health, ["running", "healthy", "unhealthy"], "db, web and worker: {status}");
 }
-
-#[test]
-fn doctor_names_a_database_outside_every_mount() {
-    let more = "    volumes: [../kept:/kept]\n";
-    let Some(sandbox) = running(json!({}), &web("1", more)) else { return };
-    let warned = || {
-        let doctor = sandbox.renew(["doctor", "--json"]).stdout;
-        doctor.lines().find(|line| line.contains("outside every mount")).map(str::to_owned)
-    };
-    let write =
-        |script: &str| sandbox.docker(["exec", &sandbox.fill("SANDBOX-web-1"), "sh", "-c", script]);
-    write(
-        r"mkdir -p /app/pg/global /tmp; printf 'SQLite format 3\0' | tee /kept/a.db >/tmp/b.db; echo >/app/aliases.db",
-    );
-    assert_eq!(warned(), None);
-    write(
-        "cp /kept/a.db /app/notes.db; cp /kept/a.db /app/cards; touch /app/cards-wal /app/pg/global/pg_control /app/ibdata1",
-    );
-    let found =
-        "MySQL in /app, PostgreSQL in /app/pg, SQLite in /app/cards, SQLite in /app/notes.db";
-    assert!(warned().is_some_and(|line| line.contains(found)), "{:?}", warned());
-    shell(&sandbox, "rm -r state");
-    assert!(warned().is_some(), "it matters most before the first sync");
-    sandbox
-        .amend_config(|config| config["services"][0]["acknowledge"] = json!(["data_in_container"]));
-    assert_eq!(warned(), None);
-}

@@ -16,6 +16,7 @@ use super::files::written_files;
 use super::networks::NetworkFacts;
 use super::versions::Versions;
 use super::{Target, listed_ids};
+use crate::config::ByCommit;
 use crate::config::stack_settings::IdList;
 use crate::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
 use crate::reconcile::observe::Observation;
@@ -55,12 +56,12 @@ pub fn review(
     let exempt = decision.going_back().cloned().collect();
     let at = Versions { scope, stacks, desired, observation, exempt };
     // renew.json decides whether a commit may consent. It must allow `x-renew`, must not limit the
-    // stack's access to the host (`contained`), and must set `approval_by_commit`.
+    // stack's access to the host (`contained`), and must not turn `approval_by_commit` off.
     let host = scope.configured;
     let may_offer_id = host.host_settings.reads_stacks && host.contained.is_none();
     let counts = |id: &str| {
         may_offer_id
-            && host.approval_by_commit
+            && host.approval_by_commit != ByCommit::Nothing
             && listed_ids::is_listed(stacks, IdList::Accepted, id)
     };
 
@@ -200,6 +201,6 @@ fn request_for(
     Some(ConsentRequest {
         id,
         changes: changes.iter().map(|change| hide(change)).collect(),
-        file: at.scope.configured.approval_by_commit.then_some(file),
+        file: (at.scope.configured.approval_by_commit != ByCommit::Nothing).then_some(file),
     })
 }

@@ -17,7 +17,7 @@ use crate::clients::Clients;
 use crate::config::Mode;
 use crate::decide::closure::closure;
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Database, ServiceKey, Step, UnmountedData, ties, wanted};
+use crate::decide::plan::{Action, Database, Gist, ServiceKey, Step, UnmountedData, ties, wanted};
 use crate::docker::engine::{Container, State};
 use crate::docker::unmounted::{SEARCH_LIMIT, Search, search};
 use crate::problem::Problem;
@@ -57,9 +57,13 @@ impl Target {
                 false => Vec::new(),
             };
             let is_due = is_deleted || !pruned.is_empty();
-            if going_back.contains(&key) || !is_due && !deletes(&waiting, container) {
-                let kept = known.filter(|it| !it.is_empty());
-                record.pending.searched.extend(kept.map(|it| (id.clone(), it)));
+            let finds = known.clone().filter(|it| !it.is_empty());
+            // A person who has stopped it in order to copy its database has yet to accept the change.
+            let awaits_start = |it: &Action| it.belongs_to(&key) && it.gist == Gist::AwaitsStart;
+            let is_waiting =
+                deletes(&waiting, container) || finds.is_some() && waiting.iter().any(awaits_start);
+            if going_back.contains(&key) || !is_due && !is_waiting {
+                record.pending.searched.extend(finds.map(|it| (id.clone(), it)));
                 continue;
             }
             let mut databases = match known {

@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use crate::config::ByCommit;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::targets::listed_ids::file_of;
 use crate::reconcile::run::targets::versions::{Change, Versions};
@@ -19,7 +20,9 @@ pub fn is_allowed(at: &Versions<'_>, asking: &[Change<'_>]) -> bool {
     let host_asks = |change: &Change<'_>| {
         at.needs_approval(&Change { approval: change.setting_in(host), ..change.clone() })
     };
-    host.host_settings.reads_stacks && (host.approval_by_commit || !asking.iter().any(host_asks))
+    host.host_settings.reads_stacks
+        && (host.approval_by_commit == ByCommit::RefusalsAndApprovals
+            || !asking.iter().any(host_asks))
 }
 
 /// The warning for an ID that a commit lists although it may not approve that change.
