@@ -38,8 +38,7 @@ pub struct Desired {
     pub own_projects: BTreeSet<String>,
 }
 
-/// A compose project of the current release that git has renamed. To docker the old and the new
-/// name are two unrelated projects.
+/// A compose project of the release that git has renamed. To docker the two names are unrelated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Renamed {
     /// The name in the current release.
@@ -218,8 +217,7 @@ impl Memory {
         self.projects.get(&key.project)?.services.get(&key.service)
     }
 
-    /// Returns true if this run takes over any compose service. A takeover cannot tell which
-    /// compose services are new.
+    /// Returns true if this run takes over any compose service, and so cannot tell which are new.
     pub fn is_takeover(&self) -> bool {
         let mut services = self.projects.values().flat_map(|past| past.services.values());
         services.any(|one| one.first_seen.is_some())

@@ -287,8 +287,7 @@ impl Target {
             observation.observed.never_stopped =
                 old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
             // The search goes by the waits, and a refusal makes further changes wait.
-            let exempt = self.exempt(scope, record, &self.decision)?;
-            self.find_unmounted(scope, &exempt, &mut observation)?;
+            self.find_unmounted(scope, record, &mut observation)?;
             if self.unmounted != observation.observed.unmounted {
                 self.unmounted = observation.observed.unmounted;
                 continue;

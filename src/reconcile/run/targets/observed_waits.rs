@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::images::{start_outage, unpulled};
+use super::unmounted::{self, Outlook};
 use super::versions::Versions;
 use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
 use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
@@ -86,6 +87,24 @@ impl Target {
         Ok(())
     }
 
+    /// Finds the databases anew that would be deleted with their containers, given all waits.
+    pub(super) fn find_unmounted(
+        &self,
+        scope: RunScope<'_>,
+        record: &Record,
+        observation: &mut Observation,
+    ) -> Result<(), Problem> {
+        observation.observed.unmounted.clear();
+        let outlook = Outlook {
+            stacks: &self.stacks,
+            desired: &self.desired,
+            effective: self.effective(),
+            due: self.actions(observation),
+            exempt: self.exempt(scope, record, &self.decision)?,
+        };
+        unmounted::enter(scope, &outlook, observation)
+    }
+
     /// Lists the changes that have to wait together with a change whose image `is_missing`.
     pub fn tied_to_pulls(
         &self,
@@ -150,7 +169,7 @@ impl Target {
 
     /// The compose services that get no further wait, such as for approval: those that go back to
     /// the release, and those that return to a new version because their rollback has failed too.
-    pub(super) fn exempt(
+    fn exempt(
         &self,
         scope: RunScope<'_>,
         record: &Record,

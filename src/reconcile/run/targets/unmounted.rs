@@ -12,116 +12,124 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Target;
 use crate::clients::Clients;
 use crate::config::Mode;
 use crate::decide::closure::closure;
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Database, Gist, ServiceKey, Step, UnmountedData, ties, wanted};
+use crate::decide::plan::{
+    Action, Database, Desired, Gist, ServiceKey, Step, UnmountedData, ties, wanted,
+};
 use crate::docker::engine::{Container, State};
 use crate::docker::unmounted::{SEARCH_LIMIT, Search, search};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
+use crate::stacks::stack::Stacks;
 
 /// The age up to which a search counts for its pass, which observes many times. A pull may take longer.
 const SEARCH_AGE_MAX: Duration = Duration::from_secs(60);
 /// The time that failed searches may cost a pass. It begins no further one after that.
 const WASTED_MAX: Duration = Duration::from_secs(20);
 
-impl Target {
-    /// Enters the endangered databases into an `observation`, without those that may be lost for good.
-    /// The `exempt` compose services are those of a rollback.
-    pub(super) fn find_unmounted(
-        &self,
-        scope: RunScope<'_>,
-        exempt: &Keys,
-        observation: &mut Observation,
-    ) -> Result<(), Problem> {
-        let clients = scope.cx.clients;
-        observation.observed.unmounted.clear();
-        let due = self.actions(observation);
-        let waiting = self.waiting_changes(scope, &due, observation);
-        let going_back = self.going_back(scope, exempt, &due);
-        let is_asked_for = scope.is_preview() || clients.urgency.asked_at.is_some();
-        let Observation { containers, observed, record, .. } = observation;
-        let mut earlier = std::mem::take(&mut record.pending.searched);
-        for container in containers.iter() {
-            let (key, id) = (container.key(), &container.id.0);
-            let known = earlier.remove(id);
-            let is_started = due.iter().any(|it| it.starts_again() && it.containers.contains(id));
-            let is_deleted = deletes(&due, container);
-            // A start without its network fails, and ends in a new container.
-            let pruned = match is_started || is_deleted {
-                true => pruned_networks(clients, container)?,
-                false => Vec::new(),
-            };
-            let is_due = is_deleted || !pruned.is_empty();
-            let finds = known.clone().filter(|it| !it.is_empty());
-            // A person who has stopped it in order to copy its database has yet to accept the change.
-            let awaits_start = |it: &Action| it.belongs_to(&key) && it.gist == Gist::AwaitsStart;
-            let is_waiting =
-                deletes(&waiting, container) || finds.is_some() && waiting.iter().any(awaits_start);
-            if going_back.contains(&key) || !is_due && !is_waiting {
-                record.pending.searched.extend(finds.map(|it| (id.clone(), it)));
-                continue;
-            }
-            let mut databases = match known {
-                Some(known) if !is_due && !is_asked_for => known,
-                known => databases_in(scope, container, known.unwrap_or_default())?,
-            };
-            record.pending.searched.insert(id.clone(), databases.clone());
-            databases.retain(|it| !record.pending.disposable.contains(&it.fingerprint(&key)));
-            if databases.is_empty() {
-                continue;
-            }
-            let container = container.name.clone();
-            observed.unmounted.push(UnmountedData { key, container, databases });
-            if let Some(fact) = observed.containers.iter_mut().find(|it| it.id == *id) {
-                fact.lost_networks.extend(pruned);
-            }
-        }
-        Ok(())
-    }
+/// What a run would do if no container had a database.
+pub(super) struct Outlook<'a> {
+    /// The stacks as git declares them.
+    pub stacks: &'a Stacks,
+    pub desired: &'a Desired,
+    /// The same with the release in place of each compose service that waits.
+    pub effective: &'a Desired,
+    pub due: Vec<Action>,
+    /// The compose services of a rollback, whether it is under way or over.
+    pub exempt: Keys,
+}
 
-    /// The actions that git asks for and that may become due, in place of those that are.
-    fn waiting_changes(
-        &self,
-        scope: RunScope<'_>,
-        due: &[Action],
-        Observation { record, observed, .. }: &Observation,
-    ) -> Vec<Action> {
-        if due.iter().all(Action::is_idle) {
-            return Vec::new();
-        }
-        let mut actions = wanted(&self.desired, &self.stacks.memory(record), observed);
-        actions.retain(|action| {
-            !self.restores(&action.key())
-                && !self.desired.own_projects.contains(&action.project)
-                && scope.service.for_compose_service(&action.compose_service).mode == Mode::Apply
-        });
-        actions
-    }
-
-    /// The compose services that a rollback replaces now, with those that live in their namespaces. One
-    /// that merely stays on its release is guarded like any other.
-    fn going_back(&self, scope: RunScope<'_>, exempt: &Keys, due: &[Action]) -> Keys {
-        let goes_back = |action: &&Action| match scope.is_rollback() {
-            true => action.step != Step::Nothing,
-            false => action.deletes() && !action.reason.is_repair(),
+/// Enters the endangered databases into an `observation`, without those that may be lost for good.
+pub(super) fn enter(
+    scope: RunScope<'_>,
+    outlook: &Outlook<'_>,
+    observation: &mut Observation,
+) -> Result<(), Problem> {
+    let clients = scope.cx.clients;
+    let due = &outlook.due;
+    let waiting = waiting_changes(scope, outlook, observation);
+    let going_back = going_back(scope, outlook);
+    let is_asked_for = scope.is_preview() || clients.urgency.asked_at.is_some();
+    let Observation { containers, observed, record, .. } = observation;
+    let mut earlier = std::mem::take(&mut record.pending.searched);
+    for container in containers.iter() {
+        let (key, id) = (container.key(), &container.id.0);
+        let known = earlier.remove(id);
+        let is_started = due.iter().any(|it| it.starts_again() && it.containers.contains(id));
+        let is_deleted = deletes(due, container);
+        // A start without its network fails, and ends in a new container.
+        let pruned = match is_started || is_deleted {
+            true => pruned_networks(clients, container)?,
+            false => Vec::new(),
         };
-        let roots = &Keys::from_iter(due.iter().filter(goes_back).map(Action::key)) & exempt;
-        if roots.is_empty() {
-            return roots;
+        let is_due = is_deleted || !pruned.is_empty();
+        let finds = known.clone().filter(|it| !it.is_empty());
+        // A person who has stopped it in order to copy its database has yet to accept the change.
+        let awaits_start = |it: &Action| it.belongs_to(&key) && it.gist == Gist::AwaitsStart;
+        let is_waiting =
+            deletes(&waiting, container) || finds.is_some() && waiting.iter().any(awaits_start);
+        if going_back.contains(&key) || !is_due && !is_waiting {
+            record.pending.searched.extend(finds.map(|it| (id.clone(), it)));
+            continue;
         }
-        let ties = ties(self.effective());
-        closure(roots, |parent: &ServiceKey| {
-            let guests = ties.iter().filter(|(_, parents)| {
-                parents.iter().any(|(shared, key)| shared.is_namespace() && key == parent)
-            });
-            Vec::from_iter(guests.map(|(key, _)| key.clone()))
-        })
+        let mut databases = match known {
+            Some(known) if !is_due && !is_asked_for => known,
+            known => databases_in(scope, container, known.unwrap_or_default())?,
+        };
+        record.pending.searched.insert(id.clone(), databases.clone());
+        databases.retain(|it| !record.pending.disposable.contains(&it.fingerprint(&key)));
+        if databases.is_empty() {
+            continue;
+        }
+        let container = container.name.clone();
+        observed.unmounted.push(UnmountedData { key, container, databases });
+        if let Some(fact) = observed.containers.iter_mut().find(|it| it.id == *id) {
+            fact.lost_networks.extend(pruned);
+        }
     }
+    Ok(())
+}
+
+/// The actions that git asks for and that may become due, in place of those that are.
+fn waiting_changes(
+    scope: RunScope<'_>,
+    Outlook { stacks, desired, due, exempt, .. }: &Outlook<'_>,
+    Observation { record, observed, .. }: &Observation,
+) -> Vec<Action> {
+    if due.iter().all(Action::is_idle) {
+        return Vec::new();
+    }
+    let mut actions = wanted(desired, &stacks.memory(record), observed);
+    actions.retain(|action| {
+        !exempt.contains(&action.key())
+            && !desired.own_projects.contains(&action.project)
+            && scope.service.for_compose_service(&action.compose_service).mode == Mode::Apply
+    });
+    actions
+}
+
+/// The compose services that a rollback replaces now, with those that live in their namespaces. One
+/// that merely stays on its release is guarded like any other.
+fn going_back(scope: RunScope<'_>, Outlook { effective, due, exempt, .. }: &Outlook<'_>) -> Keys {
+    let goes_back = |action: &&Action| match scope.is_rollback() {
+        true => action.step != Step::Nothing,
+        false => action.deletes() && !action.reason.is_repair(),
+    };
+    let roots = &Keys::from_iter(due.iter().filter(goes_back).map(Action::key)) & exempt;
+    if roots.is_empty() {
+        return roots;
+    }
+    let ties = ties(effective);
+    closure(roots, |parent: &ServiceKey| {
+        let guests = ties.iter().filter(|(_, parents)| {
+            parents.iter().any(|(shared, key)| shared.is_namespace() && key == parent)
+        });
+        Vec::from_iter(guests.map(|(key, _)| key.clone()))
+    })
 }
 
 /// Returns true if one of the `actions` deletes a container.
