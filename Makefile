@@ -1,7 +1,8 @@
 # Shortcuts for cargo and scripts/. `make help` prints each `###` heading, and the `##` lines above each target.
-.PHONY: build build-tests test test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
+.PHONY: build build-tests test test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak upgrades released-state unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
 .DEFAULT_GOAL := build
 PREFIX ?= /usr/local
+RELEASED ?= target/released
 
 # Older names: STORIES for TESTS, and NIGHTS and NIGHT for SEEDS and SEED of the random rollbacks.
 # Other tests read SEEDS and SEED too, so the last two select only the random rollbacks by default.
@@ -97,6 +98,12 @@ test-folder: setup
 current: $(if $(TESTS),setup,setup-rest)
 	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
 
+## Upgrades from each released commit, as root. It builds their binaries, unless the
+## folder RELEASED=DIR has them. COMMITS="c98cb1a3 1e453159" selects some.
+upgrades: setup
+	scripts/released $(RELEASED)
+	RENEW_ENGINE_TIER=required RELEASED=$(RELEASED) COMMITS='$(COMMITS)' cargo test $(CARGO_FLAGS) --test released -- --skip recording::
+
 ## Runs clippy on the program and on all tests.
 # --all-targets leaves out the suites with `test = false`.
 clippy:
@@ -170,6 +177,13 @@ release:
 ## ARCH=amd64 selects one architecture.
 package:
 	packaging/build-deb.sh $(ARCH)
+
+## Lets each commit of tests/golden/released/commits.txt write its state beside that
+## file, unless it is there, as root. It takes RELEASED as `upgrades` does.
+released-state: setup
+	scripts/released $(RELEASED)
+	RENEW_ENGINE_TIER=required RELEASED=$(RELEASED) unshare --uts sh -c \
+		'hostname node1 && cargo test $(CARGO_FLAGS) --test released -- recording::'
 
 ## Builds the container image, as `renew` or IMAGE=NAME.
 ## BASE=NAME builds it on another image of Debian 13.

@@ -42,6 +42,9 @@ pub mod notices;
 pub mod problem;
 pub mod push;
 pub mod reconcile;
+#[cfg(test)]
+#[path = "../tests/released/mod.rs"]
+mod released;
 mod secrets;
 mod stacks;
 pub mod state;

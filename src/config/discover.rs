@@ -2,7 +2,7 @@
 //! folders of a [`Catalogue`] it gives ordinary services, which follow the written ones.
 
 mod all_hosts;
-pub(super) mod catalogue;
+pub(crate) mod catalogue;
 mod choice;
 mod entry;
 mod offline;

@@ -30,7 +30,7 @@ const FOLDERS: [&str; 8] = [
 ];
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: u32,
     /// Names of services by configuration file: several may share a state directory.
     configs: BTreeMap<PathBuf, BTreeSet<String>>,

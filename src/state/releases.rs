@@ -66,7 +66,7 @@ impl Release {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: u32,
     releases: Vec<Release>,
 }

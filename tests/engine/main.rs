@@ -221,7 +221,6 @@ mod takeover {
     pub mod first_run;
     pub mod old_tool;
     mod other_clone;
-    pub mod upgrade;
 }
 mod sites {
     mod histories;

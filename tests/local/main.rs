@@ -25,6 +25,7 @@ mod config_as_typed;
 mod git;
 mod health;
 mod packaging;
+mod released;
 mod schedule;
 mod test_notice;
 mod validate;

@@ -232,7 +232,7 @@ impl Member {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: u32,
     /// By configuration file: several may share a state directory.
     #[serde(default)]

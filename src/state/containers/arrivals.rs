@@ -29,7 +29,7 @@ pub(crate) struct Arrival {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: FileFormat<1>,
     /// The newest first.
     entries: Vec<Arrival>,

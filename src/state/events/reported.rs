@@ -37,7 +37,7 @@ pub type ReportedProblems = BTreeMap<String, ReportedProblem>;
 
 /// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Said {
+pub(crate) struct Said {
     format: u32,
     #[serde(default, rename = "said")]
     problems: ReportedProblems,

@@ -11,7 +11,7 @@ use crate::state::storage::file::{FileFormat, StateFile};
 const NAME: &str = "cache/engine-folder";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: FileFormat<1>,
     folder: Option<PathBuf>,
 }

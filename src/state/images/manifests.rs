@@ -16,7 +16,7 @@ const KEPT_MAX: usize = 64;
 const BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: u32,
     /// With their keys, the newest first.
     #[serde(default)]

@@ -69,7 +69,7 @@ pub(crate) enum ServiceMode {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct File {
+pub(crate) struct File {
     format: FileFormat<1>,
     /// By configuration file: several may share a state directory.
     configs: BTreeMap<PathBuf, Head>,
