@@ -316,7 +316,7 @@ fn run_once(exec: &dyn Exec, job: &Job, tokens: &Secrets) -> Result<Receipt, Str
         Exit::Code(code) => format!("exit code {code}"),
         Exit::Signal(signal) => format!("signal {signal}"),
     };
-    let complaint = tokens.hide(&done.complaint());
+    let complaint = tokens.hide_in_output(&done.complaint());
     let last = complaint.lines().last().map(|line| format!(": {}", cut(line, COMPLAINT_BYTES_MAX)));
     Err(format!("it ended with {ending}{}", last.unwrap_or_default()))
 }

@@ -24,6 +24,7 @@ use crate::stacks::source::target::short;
 use crate::stacks::stack::Stacks;
 use crate::sys::disk::files::Files;
 use crate::sys::exec::{ExecError, Job, Output};
+use crate::text::sanitize::uncoloured;
 use crate::{secrets, sys};
 
 /// Number of last lines that are reported when a script fails.
@@ -148,7 +149,7 @@ impl<'a> Scripts<'a> {
         job = env.into_iter().fold(job, |job, (name, value)| job.env(name, value));
         let (ending, output) = match self.cx.clients.exec.run(&job) {
             Ok(done) if done.ok() => {
-                log::debug!("{setting} said: {}", done.complaint());
+                log::debug!("{setting} said: {}", secrets::hide_in_output(&done.complaint()));
                 return Ok(());
             }
             Ok(done) => (done.exit.to_string(), done.complaint()),
@@ -159,7 +160,7 @@ impl<'a> Scripts<'a> {
             Err(error) => return Err(self.cannot_run(setting, path, &program, &error)),
         };
         // Secrets are hidden first, because a secret that is cut in half would not be recognised.
-        let output = match last_lines(&secrets::hide(&output)) {
+        let output = match last_lines(&secrets::hide_in_output(&uncoloured(&output))) {
             lines if lines.is_empty() => "; it said nothing".to_owned(),
             lines => format!("; it said: {lines}"),
         };

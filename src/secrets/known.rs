@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 
-use super::set::{Secrets, hide_by, to_hide};
+use super::set::{Secrets, hide_by, hide_in_output_by, to_hide};
 
 /// The most process-wide sets. The oldest is dropped first.
 const LASTING_MAX: usize = 256;
@@ -113,6 +113,11 @@ pub fn know(secrets: Secrets) {
 /// Hides the secrets of this thread's run and of the process, and credentials in URLs.
 pub fn hide(text: &str) -> String {
     hide_by(&known().for_this_thread(), text)
+}
+
+/// The same in the output of a container, a build or a script, and what follows the name of a secret there.
+pub fn hide_in_output(output: &str) -> String {
+    hide_in_output_by(&known().for_this_thread(), output)
 }
 
 /// Hides the secrets of all runs in a log line, since its thread may serve several runs.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::reading::{self, cover};
-use super::{address, setting};
+use super::{address, named, setting};
 
 /// Single letters are not hidden: they occur in every text.
 const CHARS_MIN: usize = 2;
@@ -111,6 +111,11 @@ impl Secrets {
         hide_by(&[self], text)
     }
 
+    /// The same in the output of a program, and what follows the name of a secret there.
+    pub(crate) fn hide_in_output(&self, output: &str) -> String {
+        hide_in_output_by(&[self], output)
+    }
+
     /// Hides every fragment of a value in an error message, even an ordinary word, unless the
     /// fragment occurs in `public`.
     pub fn hide_all_pieces(&self, complaint: &str, public: &str) -> String {
@@ -132,13 +137,23 @@ fn is_name(sets: &[&Secrets], word: &str) -> bool {
 
 /// Hides the values of all sets, and credentials in URLs.
 pub(super) fn hide_by(sets: &[&Secrets], text: &str) -> String {
+    cover(text, places_by(sets, text))
+}
+
+/// Also hides what follows the name of a secret. Both are searched in the same text, since a password may be
+/// `password`.
+pub(super) fn hide_in_output_by(sets: &[&Secrets], output: &str) -> String {
+    cover(output, [places_by(sets, output), named::places(output)].concat())
+}
+
+fn places_by(sets: &[&Secrets], text: &str) -> Vec<Range<usize>> {
     let mut places = address::places(text);
     let values = to_hide(sets);
     if !values.is_empty() {
         let is_ordinary = |piece: &str| setting::is_ordinary(piece, |word| is_name(sets, word));
         places.extend(outside_spared(sets, text, reading::places(text, &values, &is_ordinary)));
     }
-    cover(text, places)
+    places
 }
 
 /// A value may be shown if it is the whole of a place, or is known to be a location. Any other value within

@@ -125,3 +125,90 @@ fn credentials_in_addresses_are_hidden() {
     let said = secrets.hide("pass-1 at /health/v1/7f3a9c01 with abc");
     assert_eq!(said, "*** at /health/v1/*** with ***");
 }
+
+#[test]
+fn in_output_what_follows_the_name_of_a_secret_is_hidden() {
+    for (output, hidden) in [
+        ("admin password: Xy12-ab\nready", "admin password: ***\nready"),
+        ("GENERATED ROOT PASSWORD: correct horse battery", "GENERATED ROOT PASSWORD: ***"),
+        ("  api_key: sesame\r\n  user: ada", "  api_key: ***\r\n  user: ada"),
+        ("user: ada, password: sesame, host: db", "user: ada, password: ***, host: db"),
+        ("db.password = open sesame", "db.password = ***"),
+        ("DB_PASSWORD=open sesame", "DB_PASSWORD=***"),
+        ("+ export TOKEN=YWJj==", "+ export TOKEN=***"),
+        ("host=db password=s3,s;x port=5432", "host=db password=*** port=5432"),
+        ("login with token=abc has failed", "login with token=*** has failed"),
+        ("Server=db;Pwd=sesame;Database=shop", "Server=db;Pwd=***;Database=shop"),
+        ("config {User:ada Password:1234 Port:80}", "config {User:ada Password:*** Port:80}"),
+        (r#"{"password":"a \"b\" c","user":"ada"}"#, r#"{"password":"***","user":"ada"}"#),
+        (r#"{"pin": 1234, "apiKey" : "k\\"}"#, r#"{"pin": ***, "apiKey" : "***"}"#),
+        (r#""{\"secret\":\"a\\\"b\",\"n\":2}""#, r#""{\"secret\":\"***\",\"n\":2}""#),
+        (r#"{"tokens":["a",["b"]],"n":2}"#, r#"{"tokens":[***],"n":2}"#),
+        ("{'password': b'it''s', :token => 'x y'}", "{'password': b'***', :token => '***'}"),
+        ("[password] => sesame", "[password] => ***"),
+        ("password=\"cut off\nnext", "password=\"***\nnext"),
+        ("password: [x]-y7", "password: [***"),
+        ("<password>sesame</password>", "<password>***</password>"),
+        ("app --password sesame --token='a b' -v", "app --password *** --token='***' -v"),
+        (r#"["--requirepass", "sesame", "-v"]"#, r#"["--requirepass", "***", "-v"]"#),
+        ("Authorization: Basic dTpw", "Authorization: ***"),
+        ("sent Bearer eyJhbGc1OiJI.e30 twice", "sent Bearer *** twice"),
+        ("Initial password for admin is sesame", "Initial password for admin is ***"),
+        ("requirepass sesame", "requirepass ***"),
+        ("| Password | sesame |", "| Password | *** |"),
+        ("**Password**: sesame", "**Password**: ***"),
+        ("token: correct horse battery", "token: ***"),
+        ("[init] DB_PASS=open sesame", "[init] DB_PASS=***"),
+        ("PIN:1234", "PIN:***"),
+        ("The password is sesame", "The password is ***"),
+        ("using token a1b2c3d4 for ada", "using token *** for ada"),
+        ("ALTER ROLE ada PASSWORD 'a b';", "ALTER ROLE ada PASSWORD '***';"),
+        ("A password is made for root@db: sesame", "A password is made for root@db: ***"),
+        (
+            "Use this password to go on:\n\nsesame\n\nbye",
+            "Use this password to go on:\n\n***\n\nbye",
+        ),
+        ("secret: |\n  one\n  two\nuser: ada", "secret: |\n  ***\nuser: ada"),
+        ("dial postgres://ada:sesame@db/shop", "dial postgres://***@db/shop"),
+        ("dial redis://:a/b@db", "dial redis://***@db"),
+        ("dial ada:sesame@tcp(db:3306)/shop", "dial ***@tcp(db:3306)/shop"),
+        (
+            "-----BEGIN PRIVATE KEY-----\nMIIE\n-----END PRIVATE KEY-----",
+            "-----BEGIN PRIVATE KEY-----***-----END PRIVATE KEY-----",
+        ),
+    ] {
+        assert_eq!(of(&[]).hide_in_output(output), hidden);
+        assert_eq!(of(&[]).hide_in_output(hidden), hidden, "once more");
+    }
+    assert_eq!(of(&["password"]).hide_in_output("password: sesame"), "***: ***");
+}
+
+#[test]
+fn in_output_a_sentence_about_a_secret_stays_readable() {
+    for output in [
+        "FATAL:  password authentication failed for user \"app_user1\"",
+        "password authentication failed for user: ada",
+        "Access denied for user 'ada'@'10.0.0.2' (using password: YES)",
+        "Error: POSTGRES_PASSWORD is not set",
+        "the password is required",
+        "Password authentication is disabled",
+        "fe_sendauth: no password supplied",
+        "sh: DB_PASSWORD: parameter not set",
+        "open /run/secrets/db_password: permission denied",
+        "cannot read key: no such file or directory",
+        "read password: open /run/secrets/db: no such file",
+        "invalid token: the signature has expired",
+        "InvalidTokenError: Signature expired",
+        "secret \"db\" not found",
+        "PASSWORD_FILE=/run/secrets/db AUTH_ENABLED=true TOKEN_TTL=30s",
+        "PASSWORD= USER=ada",
+        "PASSWORD=\nUSER=ada",
+        "auth:\n  user: ada",
+        "dial tcp auth:8080: refused at token.go:12 in Auth::Login",
+        "docker login --password-stdin --username ada",
+        "GET http://db:8080/users/ada@example.org",
+        "ünï password wörter ✓",
+    ] {
+        assert_eq!(of(&[]).hide_in_output(output), output);
+    }
+}

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Parser, corpus, seen, text};
+use crate::secrets::Secrets;
 use crate::state::history::last_lines;
 use crate::text::normalize::normalize;
 use crate::text::sanitize::{one_line, uncoloured};
@@ -38,7 +39,15 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
 const SHOWN: &[Parser] = &[Parser {
     name: "shown-text",
     sources: &["text/sanitize.rs", "state/history/evidence.rs", "text/normalize.rs"],
-    words: &["\u{1b}[31m", "\u{1b}]0;", "\u{7}", " after 12 ms", "10.0.0.2:42353->10.0.0.3:443"],
+    words: &[
+        "\u{1b}[31m",
+        "\u{1b}]0;",
+        "\u{7}",
+        " after 12 ms",
+        "10.0.0.2:42353->10.0.0.3:443",
+        "password: ",
+        "token=\\\"",
+    ],
     pace_us: 5,
     read: shown_text,
 }];
@@ -51,7 +60,8 @@ fn shown_text(input: &[u8]) -> Option<u64> {
     assert_eq!(one_line(&shown), shown, "sanitizing twice changes nothing");
     let told = normalize(text.to_string());
     assert_eq!(normalize(told.clone()), told, "normalizing twice changes nothing");
-    let lines = last_lines(&uncoloured(&text), one_line);
+    let hidden = Secrets::default().hide_in_output(&uncoloured(&text));
+    let lines = last_lines(&hidden, one_line);
     assert!(lines.iter().all(|line| !line.contains(char::is_control)), "{lines:?}");
     seen(&(shown, told, lines))
 }

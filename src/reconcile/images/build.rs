@@ -22,7 +22,7 @@ use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
 use crate::reconcile::observe::images::local_image::local_id;
 use crate::reconcile::report::PROGRESS_LOG;
-use crate::secrets::hide;
+use crate::secrets::hide_in_output;
 use crate::stacks::resolve::Resolver;
 use crate::stacks::stack::builds::Source;
 use crate::state::runs::running_build::BuildNotice;
@@ -156,7 +156,8 @@ impl Build {
     /// Output without secrets, and with the paths of the working tree.
     fn for_people(&self, cx: &Context<'_>, output: &str) -> String {
         let root = root_in(self.folder.path());
-        hide(&uncoloured(output)).replace(&*root.to_string_lossy(), &cx.git.top().to_string_lossy())
+        hide_in_output(&uncoloured(output))
+            .replace(&*root.to_string_lossy(), &cx.git.top().to_string_lossy())
     }
 
     /// Removes the container that the classic builder leaves behind after a failed step. Its id

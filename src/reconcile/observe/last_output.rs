@@ -40,7 +40,7 @@ pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
 
 /// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.
 fn safe_lines(text: &str) -> Vec<String> {
-    let text = secrets::hide(&uncoloured(end_of(text)));
+    let text = secrets::hide_in_output(&uncoloured(end_of(text)));
     last_lines(&text, |line| one_line(&line.replace('\t', " ")))
 }
 

@@ -1,6 +1,8 @@
 //! The last output of a failed container, stored because the container itself is replaced.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::secrets::Secrets;
 
 /// Number of lines kept of the output, and of the health check.
 pub const LINES_MAX: usize = 20;
@@ -22,10 +24,10 @@ pub struct ContainerEvidence {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// The last lines that it wrote.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "safe_lines")]
     pub output: Vec<String>,
     /// The last lines of its health check.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "safe_lines")]
     pub health: Vec<String>,
     /// The reason for missing output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,6 +56,12 @@ impl ContainerEvidence {
     fn bytes(&self) -> usize {
         self.output.iter().chain(&self.health).map(|line| line.len() + 1).sum()
     }
+}
+
+/// Reads stored lines. Those of an earlier version may still have what follows the name of a secret.
+fn safe_lines<'de, D: Deserializer<'de>>(stored: D) -> Result<Vec<String>, D::Error> {
+    let lines = Vec::<String>::deserialize(stored)?;
+    Ok(lines.iter().map(|line| Secrets::default().hide_in_output(line)).collect())
 }
 
 /// Returns the last non-empty lines of a text, each passed through `shown` and shortened.

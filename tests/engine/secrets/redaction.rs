@@ -6,7 +6,10 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
 
+use crate::fixtures::{shell, web, web_running};
 use crate::secrets::canary::{BAD, Case, Fixture, GOOD, REFUSED, has_secrets, service};
+use crate::support::http::ask;
+use crate::support::wait_for;
 
 #[test]
 fn a_stack_full_of_secrets_is_deployed_refused_and_changed_without_a_leak() {
@@ -52,4 +55,34 @@ fn a_sample_of_errors_is_reported_without_the_secret() {
     let all = REFUSED.iter().chain(BAD).filter(|(name, ..)| wanted.contains(name));
     fixture.run_cases(&all.copied().collect::<Vec<Case>>());
     fixture.assert_nothing_leaked();
+}
+
+#[test]
+fn a_secret_that_only_a_container_knows_is_hidden_by_its_name() {
+    let Some(sandbox) = web_running() else { return };
+    let notices = sandbox.root().join("notices");
+    let receiver = json!({ "command": ["sh", "-c", format!("cat >>{}", notices.display())] });
+    sandbox.amend_config(|all| all["notify"] = json!([receiver]));
+    let script = "n=$((6 * 7)); echo \"admin password: made$n\"; echo \"run --token made$n\"\n\
+                  echo 'password authentication failed for user ada'; exit 1\n";
+    let crashing = "command: [sh, /start]\n    volumes: ['./start:/start:ro']\n    \
+                    healthcheck: {test: 'false', start_period: 10m}";
+    sandbox.commit(&[("compose.yaml", &web(crashing)), ("start", script)], "A talkative web");
+    let synced = sandbox.renew_with(["sync"], &[("RUST_LOG", "debug")]).expect(2);
+    assert!(!synced.to_string().contains("made42"), "{synced}");
+    let stored = shell(&sandbox, "cat state/history/app.json state/events.jsonl").stdout;
+    let told = wait_for("a notice", 300, || {
+        fs::read_to_string(&notices).ok().filter(|text| text.contains("admin password"))
+    });
+
+    // An earlier version has stored the lines as they were.
+    shell(&sandbox, r"sed -i 's/password: \*\*\*/password: made42/' state/history/app.json");
+    let (_daemon, address) = sandbox.start_listening();
+    let page = ask(address, "GET /", "", "").body;
+    let [why, history] = ["why", "history"].map(|it| sandbox.renew([it, "app", "--json"]).stdout);
+    for text in [stored, told, page, why, history] {
+        for part in ["admin password: ***", "--token ***", "authentication failed for user ada"] {
+            assert!(text.contains(part) && !text.contains("made42"), "{part}\n{text}");
+        }
+    }
 }
