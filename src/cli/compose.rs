@@ -10,6 +10,7 @@ use super::printing::output;
 use crate::config::{Config, ConfigFile, Service};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::ByHand;
+use crate::secrets::SecretScope;
 use crate::state::{Record, StateDir};
 use crate::sys;
 use crate::sys::exec::attached;
@@ -72,7 +73,8 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     }
     let code = load::load(file).and_then(|usable| {
         usable.file_errors.iter().for_each(|problem| log::warn!("{problem}"));
-        call(&usable.config, name, args).map_err(|problem| vec![problem])
+        let _secrets = SecretScope::open();
+        call(&usable.config, name, args).map_err(|problem| vec![problem.without_secrets()])
     });
     Ok(code.unwrap_or_else(|problems| output::print_text("", problems)))
 }

@@ -65,12 +65,14 @@ const CHECKS: &[fn(Host<'_>) -> Vec<Finding>] = &[
 pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn FnMut(Finding)) {
     let host = config.map(|config| Host { config, clients });
     let tools = TOOLS.iter().flat_map(|check| check(clients));
-    let images = RefCell::default();
+    let learned = RefCell::new(repository::Learned::default());
     let repository =
-        host.iter().flat_map(|host| repository::check(*host, &mut images.borrow_mut()));
+        host.iter().flat_map(|host| repository::check(*host, &mut learned.borrow_mut()));
     let others = CHECKS.iter().flat_map(|check| host.map(check).unwrap_or_default());
-    let registries = host.iter().flat_map(|host| registries::check(host.clients, images.take()));
-    let others = repository.chain(others).chain(registries);
+    let registries =
+        host.iter().flat_map(|host| registries::check(host.clients, &learned.borrow()));
+    let hide = |it: Finding| learned.borrow().hide(it.service.clone().as_deref(), it);
+    let others = repository.chain(others).map(hide).chain(registries);
     let fleet = std::iter::once_with(push::fleet).flatten();
     let findings = tools.chain(others).chain(fleet).take_while(|_| !clients.cancel.is_set());
     findings.filter(|it| config.is_none_or(|config| !is_acknowledged(it, config))).for_each(report);

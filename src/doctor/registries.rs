@@ -1,32 +1,47 @@
 //! Asks each registry that a stack follows for a digest, as a sync would.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::finding::Finding;
+use super::repository::Learned;
 use crate::clients::{Asker, Clients};
 use crate::docker::reference::{HUB, Named, Reference};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::is_only_here;
 use crate::state::Images;
 
-/// Warns of each registry that answers for none of its `images`.
-pub fn check(clients: &Clients<'_>, images: BTreeSet<String>) -> impl Iterator<Item = Finding> {
-    let mut by_registry: BTreeMap<String, Vec<Named>> = BTreeMap::new();
-    for reference in images.into_iter().filter_map(|image| Reference::parse(&image).ok()) {
+/// Warns of each registry that answers for none of its images.
+pub fn check(clients: &Clients<'_>, learned: &Learned) -> Vec<Finding> {
+    let mut by_registry: BTreeMap<String, Vec<Followed<'_>>> = BTreeMap::new();
+    for (image, service) in &learned.images {
+        let Ok(reference) = Reference::parse(image) else { continue };
         // The check of the engine has reported if it does not answer.
         let Ok(local) = clients.observed_image(&reference) else { break };
         if let Some(named) = reference.named()
             && !local.is_some_and(|it| is_only_here(clients, named, &it, &Images::default()))
         {
-            by_registry.entry(named.registry().to_owned()).or_default().push(named.clone());
+            let followed = Followed { image: named.clone(), service };
+            by_registry.entry(named.registry().to_owned()).or_default().push(followed);
         }
     }
-    by_registry.into_iter().filter_map(|(registry, images)| ask(clients, &registry, &images))
+    let asked = by_registry.iter().take_while(|_| !clients.cancel.is_set());
+    asked.filter_map(|(registry, images)| ask(clients, learned, registry, images)).collect()
 }
 
-fn ask(clients: &Clients<'_>, registry: &str, images: &[Named]) -> Option<Finding> {
+/// An image, and a service whose secrets its name may have in it.
+struct Followed<'l> {
+    image: Named,
+    service: &'l str,
+}
+
+fn ask(
+    clients: &Clients<'_>,
+    learned: &Learned,
+    registry: &str,
+    images: &[Followed<'_>],
+) -> Option<Finding> {
     let mut first = None;
-    for image in images {
+    for Followed { image, service } in images {
         let how = match clients.asker_for(image) {
             Ok(Asker::Renew) => "",
             Ok(Asker::Engine) if registry == HUB => {
@@ -35,15 +50,16 @@ fn ask(clients: &Clients<'_>, registry: &str, images: &[Named]) -> Option<Findin
             Ok(Asker::Engine) => " through the engine",
             Err(failure) => {
                 let message = format!("cannot ask for {image}: {}", failure.why);
-                first.get_or_insert(Problem::engine(
-                    Cause::ImageUnknown,
-                    message,
-                    failure.resolution,
-                ));
+                let problem = Problem::engine(Cause::ImageUnknown, message, failure.resolution);
+                first
+                    .get_or_insert(learned.hide(Some(service), Finding::warn("registry", problem)));
                 continue;
             }
         };
-        return Some(Finding::ok("registry", format!("{registry} answers{how}")));
+        return Some(
+            learned
+                .hide(Some(service), Finding::ok("registry", format!("{registry} answers{how}"))),
+        );
     }
-    first.map(|problem| Finding::warn("registry", problem))
+    first
 }

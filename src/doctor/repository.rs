@@ -1,6 +1,6 @@
 //! Checks the working tree, its remote and the stacks of the newest commit. Moves no file or branch.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 
 use super::files::try_write;
@@ -11,13 +11,33 @@ use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
 use crate::reconcile;
 use crate::reconcile::Commits;
+use crate::secrets::RunSecrets;
 use crate::stacks::source::open::{awaits_first_push, open_for_plan};
 use crate::stacks::source::pushed::follows_branch;
 use crate::stacks::source::target::short;
 use crate::text::sanitize::shell_word;
 
-/// Runs the checks that need the repository, and adds the images that its stacks follow to `images`.
-pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
+/// What the later checks need of the stacks.
+#[derive(Default)]
+pub struct Learned {
+    /// Maps each image that follows a registry to a service that has it.
+    pub images: BTreeMap<String, String>,
+    /// The secrets of each service.
+    pub secrets: BTreeMap<String, RunSecrets>,
+}
+
+impl Learned {
+    /// Hides the secrets of one `service` in a finding. Those of another would only hint at themselves.
+    pub fn hide(&self, service: Option<&str>, mut finding: Finding) -> Finding {
+        let Some(own) = service.and_then(|name| self.secrets.get(name)) else { return finding };
+        finding.message = own.hide(&finding.message);
+        finding.remedy = finding.remedy.map(|(cause, resolution)| (cause, own.hide(&resolution)));
+        finding
+    }
+}
+
+/// Runs the checks that need the repository.
+pub fn check(host: Host<'_>, learned: &mut Learned) -> Vec<Finding> {
     let Host { config, clients } = host;
     if awaits_first_push(clients, config) {
         return vec![Finding::ok("tree", "this host waits for the first push")];
@@ -34,9 +54,10 @@ pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
     match reconcile::inspect(clients, &impatient) {
         Ok(inspection) => {
             let is_fetched = inspection.fetch_error.is_none();
-            let services = inspection.services.iter().flat_map(|(_, facts)| facts);
-            let resolved = services.flat_map(|facts| &facts.stacks);
-            images.extend(resolved.flat_map(|stack| stack.followed.iter().cloned()));
+            for (name, facts) in &inspection.services {
+                let followed = facts.iter().flat_map(|it| &it.stacks).flat_map(|it| &it.followed);
+                learned.images.extend(followed.map(|image| (image.clone(), name.clone())));
+            }
             let external = external::check(host, &inspection);
             let unknown_sites = sites::check_any(host, &inspection);
             findings.push(remote(config, &git, inspection.fetch_error));
@@ -48,6 +69,7 @@ pub fn check(host: Host<'_>, images: &mut BTreeSet<String>) -> Vec<Finding> {
             findings.extend(stacks::check(host, inspection.services));
             findings.extend(unknown_sites);
             findings.extend(external);
+            learned.secrets = inspection.secrets;
         }
         Err(problem) => {
             let fetched =

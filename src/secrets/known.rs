@@ -52,6 +52,12 @@ impl RunSecrets {
     pub fn enter(&self) -> SecretScope {
         SecretScope { _run: Arc::clone(&self.0), around: RUN.replace(Some(self.0.number)) }
     }
+
+    /// Hides the secrets of this run and of the process.
+    pub fn hide(&self, text: &str) -> String {
+        let _scope = self.enter();
+        hide(text)
+    }
 }
 
 /// An entry among the active runs.
@@ -86,6 +92,12 @@ impl SecretScope {
     #[must_use]
     pub fn open() -> SecretScope {
         RunSecrets::default().enter()
+    }
+
+    /// Opens a scope unless this thread is in one, so that what it learns does not stay in the process.
+    #[must_use]
+    pub fn unless_open() -> Option<SecretScope> {
+        RUN.get().is_none().then(SecretScope::open)
     }
 }
 
@@ -180,6 +192,17 @@ mod tests {
             hide(secret)
         });
         assert_eq!([resumed.join().unwrap(), hide_in_log(secret)], ["***", secret]);
+    }
+
+    #[test]
+    fn a_scope_is_opened_only_outside_of_one() {
+        let (secret, outer) = ("fifth-canary-5", SecretScope::unless_open());
+        let inner = SecretScope::unless_open();
+        know(of(secret));
+        drop(inner);
+        assert_eq!(hide(secret), "***", "the run keeps what a part of it has learned");
+        drop(outer);
+        assert_eq!(hide_in_log(secret), secret);
     }
 
     #[test]

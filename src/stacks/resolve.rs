@@ -42,6 +42,7 @@ use crate::docker::compose::{Compose, Scope, TempFile, with_all_required};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::problem::Problem;
+use crate::secrets::SecretScope;
 use crate::stacks::model::complete::complete;
 use crate::stacks::model::privileges::all_asked_paths;
 use crate::stacks::model::providers::refuse_providers;
@@ -98,6 +99,8 @@ pub struct Resolver<'a> {
     untracked_earlier: FormerlyTrackedFiles,
     /// The results so far, which may be moved to another resolver of the same commit.
     pub memory: ResolverMemory,
+    /// No stack is read outside a scope of secrets. Outside a run, they are forgotten with the resolver.
+    _secrets: Option<SecretScope>,
 }
 
 /// The costly results of a [`Resolver`].
@@ -146,6 +149,7 @@ impl<'a> Resolver<'a> {
             state_dir,
             untracked_earlier: FormerlyTrackedFiles::new(),
             memory,
+            _secrets: SecretScope::unless_open(),
         }
     }
 

@@ -314,6 +314,7 @@ impl Record {
 
     /// Returns a copy that lists exactly the known secrets which occur in it.
     pub(super) fn with_secrets(&self) -> Record {
+        let _secrets = secrets::SecretScope::unless_open();
         self.keep_secret();
         let record = Record { secrets: RecordSecrets::default(), ..self.clone() };
         let document = serde_json::to_value(&record).unwrap_or_default();

@@ -23,7 +23,7 @@ use crate::reconcile::snapshots::cover::Cover;
 use crate::reconcile::snapshots::data_scan::DataScanner;
 use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::verify::coverage::{self, Gap};
-use crate::secrets;
+use crate::secrets::{self, RunSecrets};
 use crate::stacks::model::privileges::all_asked_paths;
 use crate::stacks::resolve::decrypt::{ReadBy, decrypt};
 use crate::stacks::stack::desired::read_desired;
@@ -45,6 +45,8 @@ pub struct Inspection {
     /// Maps an external network or volume to the service that seems to declare it, but does not
     /// resolve.
     pub providers: BTreeMap<String, String>,
+    /// The secrets of each service, which its facts may have in them.
+    pub(crate) secrets: BTreeMap<String, RunSecrets>,
 }
 
 /// A service whose stacks resolve.
@@ -94,14 +96,17 @@ pub struct StackFacts {
     pub host_paths: BTreeSet<PathBuf>,
 }
 
-/// Inspects the services of this host. Their secrets stay registered, for the caller to hide.
+/// Inspects the services of this host. The caller hides the secrets of each.
 ///
 /// # Errors
 /// Fails if the repository, the state or compose is not available.
 pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Problem> {
     with_preview_context(clients, &PassRequest::for_all(config), |cx, fetch_error| {
-        let services =
-            Vec::from_iter(config.here().map(|one| (one.name.to_string(), facts(cx, one))));
+        let (mut services, mut secrets) = (Vec::new(), BTreeMap::<_, RunSecrets>::new());
+        for service in config.here() {
+            let _own = secrets.entry(service.name.to_string()).or_default().enter();
+            services.push((service.name.to_string(), facts(cx, service)));
+        }
         // A stack may need an external network or volume that a broken service would create. Find
         // that service, so that the report can name it.
         let unresolved = Vec::from_iter(
@@ -126,6 +131,7 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
             refused: cx.worktree.choice.refused.clone(),
             services,
             providers,
+            secrets,
         }
     })
 }

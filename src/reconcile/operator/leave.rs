@@ -23,6 +23,7 @@ use crate::reconcile::images::second_tags::SecondTags;
 use crate::reconcile::images::{pulled_tags, retain};
 use crate::reconcile::pass::removed_services;
 use crate::reconcile::record::opened_files;
+use crate::secrets::SecretScope;
 use crate::stacks::model::Model;
 use crate::stacks::resolve::env_file::BYTES_MAX;
 use crate::stacks::resolve::spec::DEADLINE;
@@ -151,6 +152,7 @@ fn hand_back(
 ) -> Vec<Handback> {
     // The printed commands decrypt no files, and a lost key must not keep anybody from leaving.
     let plain = Service { decrypt_command: Vec::new(), decrypt_files: false, ..service.clone() };
+    let _secrets = SecretScope::open();
     let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
     let state = StateDir::at(&config.state_dir);
     let variable =

@@ -14,7 +14,7 @@ use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::problem::Problem;
 use crate::reconcile::pass::{PassRequest, with_preview_context};
-use crate::secrets::hide;
+use crate::secrets::{RunSecrets, SecretScope, hide};
 use crate::state::StateDir;
 use crate::state::outdated::TagReport;
 use crate::text::sanitize::one_line;
@@ -32,10 +32,25 @@ pub(crate) fn find_outdated(
     services: &[&Service],
     progress: &mut dyn FnMut(&str, &str),
 ) -> Result<(TagReport, Option<Problem>), Problem> {
+    // The logins of git and of the registries end with the check too.
+    let _logins = SecretScope::open();
+    let (report, fetch_error) =
+        check(clients, config, services, progress).map_err(Problem::without_secrets)?;
+    Ok((report, fetch_error.map(Problem::without_secrets)))
+}
+
+fn check(
+    clients: &Clients<'_>,
+    config: &Config,
+    services: &[&Service],
+    progress: &mut dyn FnMut(&str, &str),
+) -> Result<(TagReport, Option<Problem>), Problem> {
     let (mut images, mut by_repository) = (Vec::new(), BTreeMap::<String, Vec<_>>::new());
+    let mut secrets = BTreeMap::<String, RunSecrets>::new();
     let fetch_error = with_preview_context(clients, &PassRequest::for_all(config), |cx, error| {
         for service in services {
             progress("stacks", &format!("reading {}", service.name));
+            let _own = secrets.entry(service.name.to_string()).or_default().enter();
             for (entry, pin) in pins::of(cx, service) {
                 if let Some(pin) = pin {
                     let repository = by_repository.entry(pin.image.familiar_name());
@@ -49,11 +64,10 @@ pub(crate) fn find_outdated(
     let state = StateDir::at(&config.state_dir);
     let (mut inquiry, n_repositories) = (Inquiry::begin(clients, &state), by_repository.len());
     for (number, (repository, mut pins)) in (1..).zip(by_repository) {
+        let users = pins.iter().map(|(index, _)| &secrets[&images[*index].service]);
+        let shown = users.fold(repository.clone(), |shown, own| own.hide(&shown));
         let mut show = |n_tags| {
-            progress(
-                &repository,
-                &format!("{number} of {n_repositories}: {repository}, {n_tags} tags"),
-            );
+            progress(&repository, &format!("{number} of {n_repositories}: {shown}, {n_tags} tags"));
         };
         let listed = read_list(clients, &inquiry, &mut pins, &mut show);
         if clients.cancel.is_set() {
@@ -72,7 +86,11 @@ pub(crate) fn find_outdated(
         return Err(Problem::interrupted());
     }
     for entry in &mut images {
-        entry.reason = entry.reason.as_deref().map(|it| hide(&one_line(it)));
+        let own = &secrets[&entry.service];
+        entry.reason = entry.reason.as_deref().map(|it| one_line(&hide(&own.hide(it))));
+        for text in [&mut entry.tag, &mut entry.releases].into_iter().flatten() {
+            *text = own.hide(text);
+        }
     }
     Ok((TagReport { checked_at: clients.clock.now(), images }, fetch_error))
 }

@@ -87,3 +87,43 @@ fn the_daemon_tells_once_of_each_new_tag_and_shows_its_last_result() {
     assert_eq!(notices(), json!([first, second]));
     drop(daemon);
 }
+
+#[test]
+fn the_password_of_one_stack_is_not_hidden_in_another() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    for image in ["cart:1", "cart:2", "c4n4ry/web:1"] {
+        sandbox.publish(image);
+    }
+    let stack = |image| format!("services:\n  cart: {{image: 'IMAGES/{image}'}}\n");
+    let blog = stack("${TOKEN}/web:1").replace("cart", "blog");
+    let files = [
+        ("SANDBOX-blog/compose.yaml", &*blog),
+        ("SANDBOX-blog/.env", "DB_PASSWORD=cart\nTOKEN=c4n4ry\n"),
+        ("SANDBOX-cart/compose.yaml", &stack("cart:1")),
+    ];
+    sandbox.commit(&files, "Two stacks");
+    sandbox.host_pull();
+    let service =
+        |name| json!({ "name": name, "compose_files": [format!("SANDBOX-{name}/compose.yaml")] });
+    sandbox.config(json!([service("blog"), service("cart")]));
+    sandbox.renew(["doctor"]).shows(&[&sandbox.fill("project SANDBOX-cart resolves")]);
+
+    sandbox.amend_config(|all| all["outdated"] = json!({ "schedule": "@every 2s" }));
+    let (daemon, address) = sandbox.start_listening();
+    let page = wait_for("a check", 300, || {
+        Some(ask(address, "GET /", "", "").body).filter(|page| page.contains("1 -&gt; 2"))
+    });
+    assert!(
+        page.contains("<b>cart") && !page.contains("***") && !page.contains("c4n4ry"),
+        "{page}"
+    );
+    drop(daemon);
+
+    let listed = sandbox.renew(["outdated", "--json"]).expect(0);
+    listed.shows(&["/***/web:1", "/cart:1"]);
+    sandbox.registry_down();
+    for command in ["outdated", "doctor"] {
+        let said = sandbox.renew([command, "--json"]).shows(&["/***/web"]).to_string();
+        assert!(!said.contains("c4n4ry"), "{said}");
+    }
+}
