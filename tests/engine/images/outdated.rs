@@ -94,8 +94,8 @@ fn the_password_of_one_stack_is_not_hidden_in_another() {
     for image in ["cart:1", "cart:2", "c4n4ry/web:1"] {
         sandbox.publish(image);
     }
-    let stack = |image| format!("services:\n  cart: {{image: 'IMAGES/{image}'}}\n");
-    let blog = stack("${TOKEN}/web:1").replace("cart", "blog");
+    let stack = |image| format!("services:\n  app: {{image: 'IMAGES/{image}'}}\n");
+    let blog = stack("${TOKEN}/web:1");
     let files = [
         ("SANDBOX-blog/compose.yaml", &*blog),
         ("SANDBOX-blog/.env", "DB_PASSWORD=cart\nTOKEN=c4n4ry\n"),
