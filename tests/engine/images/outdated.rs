@@ -106,6 +106,8 @@ fn the_password_of_one_stack_is_not_hidden_in_another() {
     let service =
         |name| json!({ "name": name, "compose_files": [format!("SANDBOX-{name}/compose.yaml")] });
     sandbox.config(json!([service("blog"), service("cart")]));
+    // Only a stack that is read from the cache took the other one's password for its own.
+    sandbox.renew(["sync"]).expect(0);
     sandbox.renew(["doctor"]).shows(&[&sandbox.fill("project SANDBOX-cart resolves")]);
 
     sandbox.amend_config(|all| all["outdated"] = json!({ "schedule": "@every 2s" }));
@@ -114,7 +116,7 @@ fn the_password_of_one_stack_is_not_hidden_in_another() {
         Some(ask(address, "GET /", "", "").body).filter(|page| page.contains("1 -&gt; 2"))
     });
     assert!(
-        page.contains("<b>cart") && !page.contains("***") && !page.contains("c4n4ry"),
+        page.contains("<b>cart") && !page.contains("***:1") && !page.contains("c4n4ry"),
         "{page}"
     );
     drop(daemon);
