@@ -11,4 +11,5 @@ pub(super) mod pushed_sync;
 pub(super) mod signals;
 pub(super) mod splay;
 pub(super) mod starter;
+pub(super) mod state_use;
 pub(super) mod verb;

@@ -50,7 +50,7 @@ use printing::output::{EXIT_USAGE, exit_after};
 
 use crate::config::{ConfigFile, hints};
 use crate::sys;
-use common::{args, clients, notices};
+use common::{args, clients, notices, state_use};
 use printing::{help, logging, output};
 
 /// All commands. The first one is the default. `renew --help` keeps their order within each task.
@@ -140,6 +140,11 @@ fn execute(line: CommandLine) -> Usage<u8> {
                 Some(path) => Some(ConfigFile::named(path)),
                 None => ConfigFile::find(&sys::env::current_dir()),
             };
+            if let Some((file, Some(start))) = launcher::scan(COMMANDS, lexopt::Parser::from_env())
+            {
+                state_use::move_out(&file, start);
+            }
+            let _state = config.as_ref().and_then(state_use::hold);
             let run = || (command.run)(config.as_ref(), &args);
             return if is_daemon {
                 notices::around_daemon(run)

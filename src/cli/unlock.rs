@@ -96,7 +96,8 @@ fn unlock(
     state.prepare()?;
     let lease = config.lease_of(name);
     let (clock, cancel) = (&SystemClock::default(), &Cancel::default());
-    let slot = Slot { state, name, lease: lease.as_ref(), clock, cancel };
+    let slot =
+        Slot { state, state_name: config.state_name(), name, lease: lease.as_ref(), clock, cancel };
     let journal = leases::load(state, name)?;
     let is_own = holder.is_none_or(|id| journal.slots.iter().any(|entry| entry.id == id));
     // The slot of another host can be freed while a run is in progress here.

@@ -402,7 +402,14 @@ impl<'a> Clients<'a> {
     /// Returns the lease slot of a service, which may have left the configuration.
     pub fn slot<'s>(&'s self, config: &'s Config, state: &'s StateDir, name: &'s str) -> Slot<'s> {
         let lease = config.service(name).and_then(|service| service.lease.as_ref());
-        Slot { state, name, lease, clock: self.clock, cancel: &self.cancel }
+        Slot {
+            state,
+            state_name: config.state_name(),
+            name,
+            lease,
+            clock: self.clock,
+            cancel: &self.cancel,
+        }
     }
 
     /// The variables that point a docker command at the same engine and configuration.

@@ -166,7 +166,7 @@ static TABLE: &[ConfigField] = &[
         "bring submodules at the commits that the repository names; without it whatever leads into one is refused"),
     field("repo.splay", FieldType::duration(0), Is("0s"),
         "each host delays its scheduled fetches by a stable share of this, so that a fleet does not ask at once"),
-    field("state_dir", FieldType::HostPath, Described("`<repo.dir>/.renew`"),
+    field("state_dir", FieldType::HostPath, Described("[outside the tree](../rules/host.md#the-state-directory), linked as `<repo.dir>/.renew`"),
         "everything renew remembers; private to its user"),
     field("run_on_start", FieldType::Bool, Is("false"),
         "run every service once when the daemon starts"),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::FILE_BYTES_MAX;
 use crate::config::comments::blanked;
+use crate::config::state_place::StatePlace;
 use crate::config::value::path;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::path::normal;
@@ -54,14 +55,12 @@ pub fn load(state_dir: &Path) -> Option<LastGood> {
 }
 
 /// Guesses the state directory of a configuration that does not load, likeliest first: from
-/// `state_dir` and `repo.dir` in the broken text, then the default beside the file.
+/// `state_dir` and `repo.dir` in the broken text, then the default for the folder of the file.
 pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
-    let text = blanked(&String::from_utf8_lossy(text));
-    let dir = config_path.parent().unwrap_or(Path::new("/"));
-    let path_at = |key: &str| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
-    let of_repo = path_at("dir").map(|repo| repo.join(".renew"));
-    let mut dirs: Vec<PathBuf> =
-        [path_at("state_dir"), of_repo, Some(dir.join(".renew"))].into_iter().flatten().collect();
+    let written = Written::in_text(text, config_path);
+    let repo_dirs = [written.repo_dir, Some(written.dir)].into_iter().flatten();
+    let defaults = repo_dirs.map(|dir| StatePlace::of(&dir).current());
+    let mut dirs = Vec::from_iter(written.state_dir.into_iter().chain(defaults));
     dirs.dedup();
     dirs
 }
@@ -69,9 +68,40 @@ pub fn likely_state_dirs(text: &[u8], config_path: &Path) -> Vec<PathBuf> {
 /// Finds the state directory of a configuration file by a search of its text, which works whatever
 /// else the file holds.
 pub fn find_state_dir(config_path: &Path) -> PathBuf {
-    let text = fs::read_bounded(config_path, FILE_BYTES_MAX).unwrap_or_default();
-    let path = normal(&std::path::absolute(config_path).unwrap_or_default());
-    likely_state_dirs(&text, &path).into_iter().next().unwrap_or_default()
+    let written = Written::in_file(config_path);
+    written.state_dir.clone().unwrap_or_else(|| written.default_place().current())
+}
+
+/// In the same way, finds the places of the state if the file names none.
+pub(crate) fn find_default_place(config_path: &Path) -> Option<StatePlace> {
+    let written = Written::in_file(config_path);
+    written.state_dir.is_none().then(|| written.default_place())
+}
+
+/// What the text of a configuration says about the place of its state.
+struct Written {
+    state_dir: Option<PathBuf>,
+    repo_dir: Option<PathBuf>,
+    /// The folder of the file.
+    dir: PathBuf,
+}
+
+impl Written {
+    fn in_file(config_path: &Path) -> Written {
+        let text = fs::read_bounded(config_path, FILE_BYTES_MAX).unwrap_or_default();
+        Written::in_text(&text, &normal(&std::path::absolute(config_path).unwrap_or_default()))
+    }
+
+    fn in_text(text: &[u8], config_path: &Path) -> Written {
+        let text = blanked(&String::from_utf8_lossy(text));
+        let dir = config_path.parent().unwrap_or(Path::new("/"));
+        let path_at = |key| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
+        Written { state_dir: path_at("state_dir"), repo_dir: path_at("dir"), dir: dir.into() }
+    }
+
+    fn default_place(&self) -> StatePlace {
+        StatePlace::of(self.repo_dir.as_ref().unwrap_or(&self.dir))
+    }
 }
 
 /// The text that follows `"key":`, even in a document that is no longer JSON.
@@ -88,7 +118,7 @@ fn salvage(text: &str, key: &str) -> Option<String> {
 mod tests {
     use std::path::{Path, PathBuf};
 
-    use super::{likely_state_dirs, load, store};
+    use super::{StatePlace, likely_state_dirs, load, store};
 
     #[test]
     fn the_last_good_copy_is_found_and_written_once() {
@@ -125,6 +155,10 @@ mod tests {
 
     #[test]
     fn the_state_directory_is_found_in_broken_text() {
+        let in_force = |path: &&str| match path.strip_suffix("/.renew") {
+            Some(tree) => StatePlace::of(Path::new(tree)).current(),
+            None => PathBuf::from(path),
+        };
         for (text, expected) in [
             ("", vec!["/srv/app/.renew"]),
             (
@@ -142,7 +176,7 @@ mod tests {
             ("{\"state_dir\": 5, \"x\": \"dir\"", vec!["/srv/app/.renew"]),
         ] {
             let found = likely_state_dirs(text.as_bytes(), Path::new("/srv/app/renew.json"));
-            let expected: Vec<PathBuf> = expected.iter().map(PathBuf::from).collect();
+            let expected: Vec<PathBuf> = expected.iter().map(in_force).collect();
             assert_eq!(found, expected, "{text}");
         }
     }

@@ -15,6 +15,12 @@ use crate::text::suggest::nearest;
 const NAMES_MAX: usize = 8;
 
 impl Config {
+    /// The path that stands for the state in names and hashes. It stays the same when the state
+    /// leaves the working tree.
+    pub(crate) fn state_name(&self) -> &std::path::Path {
+        self.state_place.as_ref().map_or(&self.state_dir, |place| &place.link)
+    }
+
     /// Returns true if the name of the host selects services or folders.
     pub(crate) fn depends_on_hostname(&self) -> bool {
         let entries = &self.discovery.entries;

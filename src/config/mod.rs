@@ -75,6 +75,7 @@ mod read;
 pub(crate) mod sections;
 pub(crate) mod splay;
 pub(crate) mod stack_settings;
+pub mod state_place;
 mod unknown_keys;
 
 /// The largest configuration file that is read, in bytes.
@@ -91,6 +92,8 @@ pub struct Config {
     pub repo: Repo,
     /// Everything that must survive a restart.
     pub state_dir: PathBuf,
+    /// The places where the state may be, if the file names none.
+    pub state_place: Option<state_place::StatePlace>,
     /// True if every service is run once when the daemon starts.
     pub run_on_start: bool,
     /// True if the engine's events wake runs.
@@ -251,7 +254,13 @@ fn read_document(
             .map_err(|cause| format!("{text:?} is not a range of versions: {cause}").into())
     });
     let repo = host::read_repo(&mut reader, &dir);
-    let state_dir = host::read_state_dir(&mut reader, &dir, &repo.dir);
+    let (state_dir, state_place) = match host::read_state_dir(&mut reader, &dir, &repo.dir) {
+        Some(named) => (named, None),
+        None => {
+            let place = state_place::StatePlace::of(&repo.dir);
+            (place.current(), Some(place))
+        }
+    };
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
     let updates_own_stack = reader.flag_or_preset("self_update.own_stack");
     let outdated = sections::schedule::read_schedule_at(&mut reader, "outdated.schedule");
@@ -262,7 +271,7 @@ fn read_document(
         log_format: reader.text("log_format", LogFormat::parse),
         workers: workers.unwrap_or(n_services.unwrap_or(usize::MAX).clamp(1, 4)),
         docker: host::read_docker(&mut reader, &dir),
-        control_socket: host::read_socket(&mut reader, &dir, &state_dir),
+        control_socket: host::read_socket(&mut reader, &dir, &state_dir, state_place.as_ref()),
         listen: listen::read(&mut reader, &dir),
         notify: notify::read(&mut reader, &dir),
         heartbeat: host::read_heartbeat(&mut reader),
@@ -276,6 +285,7 @@ fn read_document(
         path: absolute,
         repo,
         state_dir,
+        state_place,
     };
     let templates = config.discovery.entries.iter_mut().map(|entry| &mut entry.template);
     for service in config.services.iter_mut().chain(templates) {

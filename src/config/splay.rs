@@ -8,7 +8,7 @@ use crate::sys::sha256::sha256;
 
 /// The share of `splay` for which this configuration on this host waits.
 pub(crate) fn own_share(config: &Config, splay: Duration) -> Duration {
-    share(&format!("{}\n{}", env::hostname(), config.state_dir.display()), splay)
+    share(&format!("{}\n{}", env::hostname(), config.state_name().display()), splay)
 }
 
 fn share(identity: &str, splay: Duration) -> Duration {

@@ -143,5 +143,6 @@ pub fn keep_fixed_paths(mut config: Config, current: &Config) -> Config {
             new.clone_from(old);
         }
     }
+    config.state_place.clone_from(&current.state_place);
     config
 }

@@ -171,7 +171,12 @@ impl Updates {
         if (is_withdrawn || is_awaited) && is_supervised(updater.config, &updater.exec) {
             return Some(Succession::Exit);
         }
-        is_withdrawn.then_some(Succession::Relaunch)
+        // The state leaves the working tree only at a start, and not at that of a trial.
+        let may_move_state = trial::own(&self.at_start).is_some()
+            && slots.trial.is_none()
+            && (updater.config.state_place.as_ref())
+                .is_some_and(|place| place.has_folder_in_tree() && place.may_go_outside());
+        (is_withdrawn || may_move_state).then_some(Succession::Relaunch)
     }
 
     /// The age of the trial: the time of earlier starts, and of this one.

@@ -105,7 +105,12 @@ mod tests {
             ("docker compose -p", Some("/srv/shop"), false),
         ] {
             let args = line.split(' ').map(Into::into).collect();
-            let process = ComposeProcess::of(&HostProcess { args, dir: dir.map(Into::into) });
+            let process = ComposeProcess::of(&HostProcess {
+                id: 1,
+                name: "docker".into(),
+                args,
+                dir: dir.map(Into::into),
+            });
             let found = process.is_some_and(|one| one.concerns("shop", Path::new("/srv/shop")));
             assert_eq!(found, expected, "{line} in {dir:?}");
         }

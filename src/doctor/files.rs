@@ -12,7 +12,7 @@ use crate::reconcile::bytes;
 use crate::stacks::resolve::env_file::Env;
 use crate::state::StateDir;
 use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{free_bytes, real};
+use crate::sys::disk::fs::{existing, free_bytes, real};
 use crate::sys::disk::temp::TempDir;
 use crate::text::sanitize::shell_word;
 
@@ -135,9 +135,4 @@ pub fn env_files(host: Host<'_>) -> Vec<Finding> {
         findings.push(finding.about(service.name.as_str()));
     }
     findings
-}
-
-/// `path`, or the nearest folder above it that exists.
-fn existing(path: &Path) -> &Path {
-    path.ancestors().find(|dir| dir.exists()).unwrap_or(path)
 }

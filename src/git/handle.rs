@@ -27,6 +27,8 @@ pub struct Git<'a> {
     /// The reason why the repository is not trusted, if it is not.
     pub(super) distrust: Option<Problem>,
     pub(super) record: Option<PathBuf>,
+    /// The private folder for saved edits that not every reader of the repository may see.
+    pub(super) closed_work: Option<PathBuf>,
     /// The file that every command gets as its standard input or output.
     pub(super) redirect: Option<Redirect>,
     /// Object stores besides its own that every command reads.
@@ -110,6 +112,7 @@ impl<'a> Git<'a> {
             credentials: CredentialSettings::default(),
             distrust: None,
             record: None,
+            closed_work: None,
             redirect: None,
             alternates: Vec::new(),
             submodules: None,
@@ -132,6 +135,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
+            closed_work,
             redirect,
             alternates,
             submodules,
@@ -149,6 +153,7 @@ impl<'a> Git<'a> {
             credentials,
             distrust,
             record,
+            closed_work,
             redirect,
             alternates,
             submodules,
@@ -159,6 +164,12 @@ impl<'a> Git<'a> {
     #[must_use]
     pub fn recorded_at(self, record: PathBuf) -> Git<'a> {
         Git { record: Some(record), ..self }
+    }
+
+    /// Saves the edits of files that are closed to other users in `folder`, and not in git.
+    #[must_use]
+    pub(crate) fn saving_closed_work_in(self, folder: PathBuf) -> Git<'a> {
+        Git { closed_work: Some(folder), ..self }
     }
 
     /// Shortens the deadline of each command to at most `time`.

@@ -1,8 +1,10 @@
 //! The working tree: how it differs from a commit, and moving it to another without losing local work.
 
 pub mod checkout;
+mod closed_files;
 pub(crate) mod comparison;
 pub mod differences;
+pub(crate) mod exclude;
 pub mod filtered;
 pub mod fingerprint;
 pub mod in_the_way;

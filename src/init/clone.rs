@@ -133,7 +133,7 @@ fn clone<'e>(
 }
 
 fn fill(git: &Git<'_>, url: &str, name: &str, draft: &mut Draft) -> Result<(), Problem> {
-    draft.follow(git, &[])?;
+    draft.follow(git)?;
     draft.repo.insert("url", url.into());
     let own = git.top().join(FILE_NAME);
     if own.exists() {

@@ -12,17 +12,16 @@ use super::output::{Earlier, Output};
 use super::selection::Selection;
 use crate::config::discover::{as_if_committed, with_working_tree};
 use crate::config::load::{SYSTEM_FILE, unit_of};
+use crate::config::state_place::LINK;
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
-use crate::docker::engine::{Container, DEFAULT_HOST};
+use crate::docker::engine::DEFAULT_HOST;
 use crate::docker::own_container::require_same;
 use crate::git::{self, Git};
 use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
 use crate::sys;
 use crate::sys::container;
 use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::real;
-use crate::sys::sha256::sha256;
 
 /// The time limit of git, which has to cover a first clone.
 pub const GIT_DEADLINE: Duration = Duration::from_secs(600);
@@ -173,8 +172,8 @@ impl Draft {
         }
     }
 
-    /// Sets the working tree and its branch, and a state directory that none of `running` mounts.
-    pub(super) fn follow(&mut self, git: &Git<'_>, running: &[Container]) -> Result<(), Problem> {
+    /// Sets the working tree and its branch, and the state directory of a container or a unit.
+    pub(super) fn follow(&mut self, git: &Git<'_>) -> Result<(), Problem> {
         let (top, (remote, branch)) = (git.top(), git::worktree::position::followed(git)?);
         if self.path.parent().map(real).as_deref() != Some(top) {
             self.repo.insert("dir", top.to_string_lossy().into());
@@ -184,25 +183,18 @@ impl Draft {
             self.repo.insert("submodules", true.into());
         }
         self.defaults.insert("verify", serde_json::json!({ "ports": true, "sites": true }));
-        let usual = top.join(".renew");
-        let mut mounts = running.iter().filter_map(|container| container.mount_around(&usual));
         if container::is_inside() {
             require_same("the working tree", top)?;
             // No first sync by hand comes before the daemon.
             self.run_on_start = Some(true);
-            self.state_dir = Some(self.path.with_file_name(".renew")).filter(|it| *it != usual);
+            // The container keeps only what it mounts, such as the folder of this file.
+            let beside = self.path.with_file_name(LINK);
+            self.state_dir = Some(beside).filter(|it| *it != top.join(LINK));
         } else if let Some(unit) = unit_of(&self.path) {
             // The folders that renew.service and renew@.service create.
             let name = unit.replacen('@', "-", 1);
             self.control.insert("socket", format!("/run/{name}/renew.sock"));
             self.state_dir = Some(Path::new("/var/lib").join(name));
-        } else if StateDir::at(&usual).check().is_err() || mounts.any(|mount| mount.source != "/") {
-            let parent = match sys::env::effective_uid() {
-                0 => PathBuf::from("/var/lib"),
-                _ => sys::disk::trust::home().join(".local/state"),
-            };
-            let hash = sha256(top.to_string_lossy().as_bytes());
-            self.state_dir = Some(parent.join(format!("renew-{hash:.8}")));
         }
         Ok(())
     }

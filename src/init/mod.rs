@@ -81,7 +81,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
     all.retain(|stack| stack.is_selected(&tree, &draft.selection));
     let runs_here = count_in(&all, &top) > 0;
     let usable = running::usable(all, Some(&top), draft);
-    draft.follow(&git, &containers)?;
+    draft.follow(&git)?;
     draft.keys.clone().enter_for(clients.exec.as_ref(), &git, draft)?;
     if runs_here {
         if !draft.selection.files.is_empty() {

@@ -43,6 +43,8 @@ const ID_DIGITS: usize = 32;
 pub struct Slot<'a> {
     /// The state directory, which has the journal.
     pub state: &'a StateDir,
+    /// The path that stands for that directory in the id of a holder.
+    pub state_name: &'a Path,
     /// The name of the service.
     pub name: &'a str,
     /// The configured lease. Without one, a slot of the journal can still be released.
@@ -217,7 +219,14 @@ impl Slot<'_> {
     fn entry(&self, lease: &Lease) -> SlotEntry {
         let id = lease.id.clone().unwrap_or_else(|| {
             let machine = text_or_empty(Path::new(MACHINE_ID), 64);
-            derived_id(machine.trim(), &env::hostname(), &real(self.state.root()), self.name)
+            let state = match (self.state_name.parent(), self.state_name.file_name()) {
+                // The id outlasts the move of the state, so renew's own link is not followed.
+                (Some(tree), Some(link)) if self.state_name != self.state.root() => {
+                    real(tree).join(link)
+                }
+                _ => real(self.state_name),
+            };
+            derived_id(machine.trim(), &env::hostname(), &state, self.name)
         });
         SlotEntry {
             url: lease.url.as_str().to_owned(),

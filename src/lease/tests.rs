@@ -55,7 +55,14 @@ impl Fixture {
 
     fn ask(&self, ask: impl FnOnce(Slot<'_>) -> Result<(), Problem>) -> String {
         let (state, clock, cancel) = (&self.state(), &SystemClock::default(), &Cancel::default());
-        let answer = ask(Slot { state, name: "my_shop", lease: Some(&self.lease), clock, cancel });
+        let answer = ask(Slot {
+            state,
+            state_name: state.root(),
+            name: "my_shop",
+            lease: Some(&self.lease),
+            clock,
+            cancel,
+        });
         assert!(!format!("{answer:?}").contains("hunter2"));
         answer.map_or_else(|problem| problem.cause.to_string(), |()| "yes".to_owned())
     }

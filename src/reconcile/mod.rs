@@ -56,6 +56,7 @@ pub(crate) use operator::approve::approve;
 pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
+pub(crate) use operator::move_state::move_state;
 pub(crate) use operator::outdated::{find_outdated, notice::announce_outdated};
 pub use operator::push::PushIntake;
 pub(crate) use operator::snapshots::{discard, restore, rollback_with_data};

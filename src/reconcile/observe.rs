@@ -342,7 +342,7 @@ fn with_attempts(
     interrupted::apply_attempts(
         record,
         containers,
-        &cx.state.models(),
+        &cx.state,
         &repo_compose_files,
         origin,
         has_configs_and_secrets,
@@ -441,6 +441,6 @@ fn mounts_of(
     }
     // The files that renew has decrypted for the container are no data either.
     let mut own = container.mounts.clone();
-    own.retain(|mount| !Path::new(&mount.source).starts_with(cx.state.opened()));
+    own.retain(|mount| !cx.state.is_opened(Path::new(&mount.source)));
     mounts::observed(&own, top, &files)
 }

@@ -12,6 +12,7 @@ pub mod by_hand;
 mod held_back;
 pub mod inspect;
 pub mod leave;
+pub mod move_state;
 pub mod outdated;
 pub mod push;
 pub mod snapshots;

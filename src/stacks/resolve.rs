@@ -25,6 +25,7 @@ mod scope;
 pub mod secrets;
 pub mod settings_places;
 pub mod spec;
+mod state_paths;
 pub mod unset_uses;
 pub mod unset_variables;
 
@@ -439,7 +440,7 @@ impl<'a> Resolver<'a> {
         }
         let Revision { commit, listing, .. } = &self.revision;
         let listing = listing.as_ref().or(self.memory.listing.get());
-        let (git, temp, state_dir) = (self.git, &self.temp, &self.state_dir);
+        let (git, temp, state_dir) = (self.git, &self.temp, &self.state_in_tree());
         let formerly_tracked =
             HostContent::of(git, self.revision.formerly_tracked, &self.untracked_earlier)?;
         let export = self.with_repair(&mut || {

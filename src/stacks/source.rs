@@ -19,6 +19,7 @@ pub mod path_owners;
 pub mod pushed;
 pub mod repository;
 mod start;
+pub(crate) mod state_link;
 pub mod target;
 mod torn;
 pub mod tree_diff;

@@ -264,7 +264,14 @@ impl<'a> Updater<'a> {
     fn lease_slot(&self) -> Slot<'_> {
         let Updater { dir, clock, exec, lease, .. } = self;
         let (state, cancel) = (&dir.state, &exec.cancel);
-        Slot { state, name: SELF_LEASE, lease: lease.as_ref(), clock: *clock, cancel }
+        Slot {
+            state,
+            state_name: self.config.state_name(),
+            name: SELF_LEASE,
+            lease: lease.as_ref(),
+            clock: *clock,
+            cancel,
+        }
     }
 
     fn publish(&self, event: Event<'_>) {

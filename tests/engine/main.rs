@@ -216,6 +216,10 @@ mod start_first {
     #[allow(dead_code, reason = "as above")]
     pub mod web;
 }
+mod state_place {
+    mod host;
+    mod main_cases;
+}
 mod takeover {
     mod first_rollback;
     pub mod first_run;

@@ -256,7 +256,7 @@ mod self_update {
     mod fleet;
     mod kills;
     mod launcher;
-    mod site;
+    pub mod site;
     mod sources;
     mod systemd;
 }
@@ -283,6 +283,10 @@ mod start_first {
     #[allow(dead_code, reason = "as above")]
     pub mod traffic;
     pub mod web;
+}
+mod state_place {
+    mod host;
+    mod moves;
 }
 mod takeover {
     pub mod existing_stacks;

@@ -56,6 +56,12 @@ impl Finished {
     }
 }
 
+impl Drop for World {
+    fn drop(&mut self) {
+        crate::default_states::remove_for(self.root.path());
+    }
+}
+
 impl World {
     /// With this text as renew.json in the repository.
     fn new(config: &str) -> World {

@@ -49,8 +49,9 @@ fn the_smallest_file_has_every_default() {
     assert_eq!(config.path, Path::new(FILE));
     assert_eq!(config.repo.dir, Path::new("/srv/app"));
     assert_eq!((config.repo.remote.as_str(), config.repo.branch.as_str()), ("origin", "main"));
-    assert_eq!(config.state_dir, Path::new("/srv/app/.renew"));
-    assert_eq!(config.control_socket, Path::new("/srv/app/.renew/renew.sock"));
+    let of_root = crate::default_states::place_of(Path::new("/srv/app"));
+    assert_eq!(config.state_dir.file_name(), of_root.file_name());
+    assert_eq!(config.control_socket, config.state_dir.join("renew.sock"));
     assert_eq!((config.workers, config.run_on_start), (1, false));
     assert_eq!((config.docker.host, config.docker.config_dir), (None, None));
     assert_eq!(config.disk_floor_bytes, 1 << 30);

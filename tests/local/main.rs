@@ -14,6 +14,8 @@
 
 #[path = "../support/crash.rs"]
 mod crash;
+#[path = "../support/default_states.rs"]
+mod default_states;
 #[path = "../support/needs.rs"]
 mod needs;
 #[path = "../support/stopwatch.rs"]

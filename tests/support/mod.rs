@@ -6,6 +6,7 @@ mod certificates;
 mod clearing;
 mod crash;
 mod daemon;
+pub mod default_states;
 mod endpoint;
 mod engine;
 mod etcd;

@@ -20,7 +20,7 @@ use super::programs::Program;
 use super::registry::Registry;
 use super::turn::Turn;
 use super::wrappers::{Started, Wrappers};
-use super::{needs, prerequisites};
+use super::{default_states, needs, prerequisites};
 
 /// The guard's script. It waits for the end of its input, then removes everything with the
 /// sandbox's id, unless the input was `keep`. A logged process is killed only if its command line
@@ -30,6 +30,8 @@ id=$1 root=$2 label=$3
 trap '' TERM
 word=$(cat)
 [ "$word" != keep ] || exit 0
+# Without `state_dir`, the state of root lies outside the sandbox.
+for named in $(grep -ls "^$root/" /var/lib/renew-*/tree); do rm -rf "${named%/tree}"*; done
 # A test may have mounted a file system at the state directory, the tree or `disk`.
 for dir in "$root/state" "$root/$id" "$root/disk"; do
     ! mountpoint -q "$dir" || umount -l "$dir"
@@ -493,6 +495,7 @@ impl Drop for Sandbox {
             eprintln!("kept: {} and all containers named {}-*", self.root().display(), self.id);
             let _ = words.map(|mut words| words.write_all(b"keep"));
         } else {
+            default_states::remove_for(self.root());
             // After a failure, and with an engine of its own, the guard does all of it.
             let by_hand = self.engine.is_some() || std::thread::panicking();
             let cleared = || !by_hand && self.clear_engine();

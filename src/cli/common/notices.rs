@@ -21,7 +21,7 @@ use crate::sys::threads::mutex::locked;
 use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The first argument of the second process. The configuration file follows.
-const FLAG: &str = "--helper-send-notices";
+pub(super) const FLAG: &str = "--helper-send-notices";
 /// Time for which the second process goes on after the command: all tries of a notice fit, and so
 /// does the wait of a rate limit of a minute.
 const SENDER_TIMEOUT: Duration = Duration::from_secs(90);

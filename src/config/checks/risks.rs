@@ -82,6 +82,8 @@ pub struct Sensitive {
     /// Name and real path of each directory.
     directories: BTreeSet<(&'static str, PathBuf)>,
     /// The control socket, which may be mounted even if it lies in one of them.
+    /// The name of a state outside the tree. A consent names the directory, and has to outlast its move.
+    state_link: Option<PathBuf>,
     socket: PathBuf,
 }
 
@@ -90,7 +92,9 @@ impl Sensitive {
     pub fn new(config: &Config, git_dirs: impl IntoIterator<Item = PathBuf>) -> Sensitive {
         let mut directories = BTreeSet::from([("state", real(&config.state_dir))]);
         directories.extend(BTreeSet::from_iter(git_dirs).iter().map(|dir| ("git", real(dir))));
-        Sensitive { directories, socket: config.control_socket.clone() }
+        let moved = config.state_place.as_ref().filter(|place| place.link != config.state_dir);
+        let state_link = moved.map(|place| place.tree.join(crate::config::state_place::LINK));
+        Sensitive { directories, state_link, socket: config.control_socket.clone() }
     }
 
     /// Names the directories that a mount of the real path `place` reaches in whole or in part.
@@ -99,7 +103,8 @@ impl Sensitive {
         let mut reached = Vec::new();
         for (kind, dir) in &self.directories {
             if (dir.starts_with(&place) || place.starts_with(dir)) && place != real(&self.socket) {
-                reached.push(format!("the {kind} directory {}", dir.display()));
+                let name = self.state_link.as_ref().filter(|_| *kind == "state").unwrap_or(dir);
+                reached.push(format!("the {kind} directory {}", name.display()));
             }
         }
         reached

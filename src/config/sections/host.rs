@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::config::read::Reader;
+use crate::config::state_place::StatePlace;
 use crate::config::value::url::HttpUrl;
 use crate::config::value::{ValueError, git, path, plain};
 
@@ -95,16 +96,15 @@ pub(in crate::config) fn read_instance(reader: &mut Reader, file: &Path) -> Opti
 }
 
 /// Reads `state_dir`. It becomes private to its user, so it cannot be the tree or hold it.
-pub fn read_state_dir(reader: &mut Reader, dir: &Path, repo_dir: &Path) -> PathBuf {
-    let state_dir = reader.optional("state_dir", |text| {
+pub fn read_state_dir(reader: &mut Reader, dir: &Path, repo_dir: &Path) -> Option<PathBuf> {
+    reader.optional("state_dir", |text| {
         let state_dir = path::on_host(dir, text)?;
         if repo_dir.starts_with(&state_dir) || dir.starts_with(&state_dir) {
             let hint = "name a directory of its own, like /var/lib/renew";
             return Err(ValueError::new("holds the repository or this file", hint));
         }
         Ok(state_dir)
-    });
-    state_dir.unwrap_or_else(|| repo_dir.join(".renew"))
+    })
 }
 
 /// Reads `docker.*`.
@@ -123,8 +123,15 @@ pub fn read_docker(reader: &mut Reader, dir: &Path) -> Docker {
     Docker { host, config_dir }
 }
 
+const SOCKET: &str = "renew.sock";
+
 /// Reads `control.socket`.
-pub fn read_socket(reader: &mut Reader, dir: &Path, state_dir: &Path) -> PathBuf {
+pub fn read_socket(
+    reader: &mut Reader,
+    dir: &Path,
+    state_dir: &Path,
+    place: Option<&StatePlace>,
+) -> PathBuf {
     let socket = reader.optional("control.socket", |text| {
         let socket = path::on_host(dir, text)?;
         match socket.as_os_str().len() > path::SOCKET_BYTES_MAX {
@@ -138,7 +145,10 @@ pub fn read_socket(reader: &mut Reader, dir: &Path, state_dir: &Path) -> PathBuf
             false => Ok(socket),
         }
     });
-    socket.unwrap_or_else(|| state_dir.join("renew.sock"))
+    let usual = state_dir.join(SOCKET);
+    // In a deep home, only the way through the link may be short enough.
+    let linked = place.filter(|_| usual.as_os_str().len() > path::SOCKET_BYTES_MAX);
+    socket.or(linked.map(|place| place.link.join(SOCKET))).unwrap_or(usual)
 }
 
 /// Reads `heartbeat.*`.

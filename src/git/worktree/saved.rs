@@ -1,8 +1,9 @@
 //! Finds and deletes the references to local work that a move has saved. Saves none.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::closed_files;
 use super::stash::{LocalWork, SAVED, SavedWork};
 use crate::git::handle::Git;
 use crate::git::submodules::connected;
@@ -42,9 +43,12 @@ fn read(top_repo: &Git<'_>, repo_or_submodule: &Git<'_>, reference: &str) -> Opt
     let mut fields = text.split_terminator('\0').map(|field| field.trim_start_matches('\n'));
     let (parents, subject) = (fields.next().unwrap_or_default(), fields.next());
     let mut work = LocalWork::default();
-    if parents.contains(' ') {
+    let copies = closed_files::copies_of(repo_or_submodule, reference);
+    if parents.contains(' ') || copies.is_some() {
         let inside = top_repo.inside(&repo_or_submodule.top).unwrap_or(&repo_or_submodule.top);
-        work.edited = fields.map(|path| inside.join(path).display().to_string()).collect();
+        let closed = copies.iter().flat_map(|folder| closed_files::list(folder));
+        let paths = fields.map(PathBuf::from).chain(closed);
+        work.edited = paths.map(|path| inside.join(path).display().to_string()).collect();
     } else {
         work.commits.extend(subject.map(str::to_owned));
     }

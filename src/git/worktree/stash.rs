@@ -6,10 +6,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use super::differences;
 use super::index::{self, push_entry};
 use super::moves::{Move, Moves, movable};
 use super::worktree_hash::{self, DiskHash};
+use super::{closed_files, differences};
 use crate::git::fast_forward::is_ancestor;
 use crate::git::flush;
 use crate::git::handle::Git;
@@ -31,6 +31,9 @@ const NEWEST: &str = "--max-count=32";
 
 /// The prefix of the references to saved work.
 pub(super) const SAVED: &str = "refs/renew/saved";
+
+/// The subject of a commit that records edits.
+const SUBJECT: &str = "local work that renew moved aside";
 
 /// The most local commits to name in a message.
 const COMMITS_NAMED: &str = "--max-count=5";
@@ -58,11 +61,20 @@ pub struct SavedWork {
     pub repository: PathBuf,
     /// The saved edits and commits.
     pub work: LocalWork,
+    /// The folder with the edited files that were closed to other users, which the reference lacks.
+    pub closed_files: Option<PathBuf>,
 }
 
 impl SavedWork {
     pub(in crate::git) fn new(git: &Git<'_>, reference: String, work: LocalWork) -> SavedWork {
-        SavedWork { reference, tree: git.top.clone(), repository: git.common_dir(), work }
+        let closed_files = closed_files::copies_of(git, &reference);
+        SavedWork {
+            reference,
+            tree: git.top.clone(),
+            repository: git.common_dir(),
+            work,
+            closed_files,
+        }
     }
 }
 
@@ -108,14 +120,7 @@ pub(super) fn save_local_work(
         edited: edited_paths(git, moves, moving)?,
         commits: local_commits(git, moves)?,
     };
-    let edits = match work.edited.is_empty() {
-        true => None,
-        false => record_edits(git, moves, moving)?,
-    };
-    // The local commits are ancestors of the commit that records the edits.
-    let head = (!work.commits.is_empty()).then(|| moves.from.head.id.clone());
-    let Some(commit) = edits.or(head) else { return Ok(None) };
-    Ok(Some(SavedWork::new(git, save(git, &commit, moves.save_as)?, work)))
+    save_work(git, moves, moving, work)
 }
 
 /// Saves local edits only, for a move that leaves the branch where it is.
@@ -125,11 +130,34 @@ pub(super) fn save_edits(
     moving: &[&Move],
 ) -> Result<Option<SavedWork>, Problem> {
     let work = LocalWork { edited: edited_paths(git, moves, moving)?, commits: Vec::new() };
-    if work.is_empty() {
-        return Ok(None);
+    save_work(git, moves, moving, work)
+}
+
+fn save_work(
+    git: &Git<'_>,
+    moves: &Moves<'_>,
+    moving: &[&Move],
+    work: LocalWork,
+) -> Result<Option<SavedWork>, Problem> {
+    let edited: BTreeSet<&str> = work.edited.iter().map(String::as_str).collect();
+    let names = moving.iter().map(|change| change.name.as_os_str());
+    let names = Vec::from_iter(names.filter(|name| edited.contains(&*name.to_string_lossy())));
+    let (closed, head) = (closed_files::among(git, &names), &moves.from.head);
+    let mut edits = match edited.is_empty() {
+        true => None,
+        false => record_edits(git, moves, moving)?,
+    };
+    if edits.is_none() && !closed.is_empty() {
+        // The copies are listed, and expire, with a reference.
+        let made = git.check(&["commit-tree", "-p", &head.id, "-m", SUBJECT, &head.tree])?;
+        edits = Some(made.text().trim().to_owned());
     }
-    let Some(commit) = record_edits(git, moves, moving)? else { return Ok(None) };
-    Ok(Some(SavedWork::new(git, save(git, &commit, moves.save_as)?, work)))
+    // The local commits are ancestors of the commit that records the edits.
+    let commits = (!work.commits.is_empty()).then(|| head.id.clone());
+    let Some(commit) = edits.or(commits) else { return Ok(None) };
+    let reference = save(git, &commit, moves.save_as)?;
+    closed_files::copy(git, &reference, &closed)?;
+    Ok(Some(SavedWork::new(git, reference, work)))
 }
 
 /// Creates a reference to `commit` under the first free name, and returns that name.
@@ -153,7 +181,7 @@ pub(super) fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String,
     ))
 }
 
-/// A commit of all edits in the tree but its data, as `git stash` makes it; nothing if git sees none.
+/// A commit of all edits in the tree but its data and its closed files, as `git stash` makes it; nothing if git sees none.
 fn record_edits(
     git: &Git<'_>,
     moves: &Moves<'_>,
@@ -170,18 +198,20 @@ fn record_edits(
     }
     let data = Vec::from_iter(moves.staying.iter().copied().filter(|it| it.written.is_some()));
     let (git, _index) = blind_to(git, &data)?;
-    let made = git.check(&["stash", "create", "local work that renew moved aside"])?;
+    let made = git.check(&["stash", "create", SUBJECT])?;
     let commit = made.text().trim().to_owned();
     Ok((!commit.is_empty()).then_some(commit))
 }
 
-/// A git that does not look at some `data`, nor at the files that it may not read: one of those would fail
-/// the whole stash. It works on a copy of the index, in the returned folder.
+/// A git that does not look at some `data`, nor at closed files, nor at those that it may not read: one of
+/// those would fail the whole stash. It works on a copy of the index, in the returned folder.
 fn blind_to<'g>(git: &Git<'g>, data: &[&Move]) -> Result<(Git<'g>, Option<TempDir>), Problem> {
     let entries = git.check(&["ls-files", "-z"])?.stdout;
     let names = entries.split(|byte| *byte == 0).filter(|name| !name.is_empty());
-    let mut unseen =
-        git.files().denied(&git.top, names.map(OsStr::from_bytes).collect(), Need::Read);
+    let names = Vec::from_iter(names.map(OsStr::from_bytes));
+    let closed = closed_files::among(git, &names);
+    let mut unseen = git.files().denied(&git.top, names, Need::Read);
+    unseen.extend(closed);
     unseen.extend(data.iter().map(|change| change.name.as_os_str()));
     let mut blind = git.clone();
     if unseen.is_empty() {

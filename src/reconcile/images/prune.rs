@@ -83,7 +83,7 @@ pub fn supersede(
     // In the containerd store, each image that a release needs has a second tag (`renew-kept:…`).
     // That tag has to go before `prune` may remove the image.
     if !new_record.needed_images().eq(old_record.needed_images()) {
-        SecondTags::of(cx.clients, &cx.state, service.name.as_str()).update(service, new_record);
+        SecondTags::of(cx.clients, cx.config, service.name.as_str()).update(service, new_record);
     }
     if has_replaced_image {
         prune(cx, service, new_record, observation);

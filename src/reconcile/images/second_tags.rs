@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::tags::{tag, untag};
 use crate::clients::Clients;
-use crate::config::{Mode, Service};
+use crate::config::{Config, Mode, Service};
 use crate::docker::engine::{ImageId, SECOND_TAGS};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::images::local_image::{is_here, parse};
 use crate::reconcile::observe::images::origin::looks_made_here;
-use crate::state::{Record, StateDir};
+use crate::state::Record;
 use crate::sys::sha256::sha256;
 
 /// The second tags of one service.
@@ -28,8 +28,8 @@ pub struct SecondTags<'c> {
 
 impl<'c> SecondTags<'c> {
     /// Derives the prefix of a service's tags. Makes no request to the engine.
-    pub fn of(clients: &'c Clients<'c>, state: &StateDir, service: &str) -> SecondTags<'c> {
-        let owner = sha256(&format!("{} {service}", state.root().display()));
+    pub fn of(clients: &'c Clients<'c>, config: &Config, service: &str) -> SecondTags<'c> {
+        let owner = sha256(&format!("{} {service}", config.state_name().display()));
         SecondTags { clients, prefix: format!("{SECOND_TAGS}:{owner:.8}-") }
     }
 

@@ -29,7 +29,8 @@ use crate::sys::sha256::sha256;
 /// The private name under which a service builds the image of a reference. It is the same for each
 /// build, so that killed builds do not add up.
 pub fn private_name(cx: &Context<'_>, service: &Service, reference: &str) -> String {
-    let hash = sha256(&format!("{} {} {reference}", cx.state.root().display(), service.name));
+    let hash =
+        sha256(&format!("{} {} {reference}", cx.config.state_name().display(), service.name));
     format!("renew-build:{hash:.16}")
 }
 

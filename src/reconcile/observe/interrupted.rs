@@ -12,7 +12,7 @@ use crate::decide::plan::{Definition, ServiceKey};
 use crate::docker::engine::Container;
 use crate::docker::temporary_name::is_temporary;
 use crate::stacks::model::storage::opened;
-use crate::state::{Record, ServiceRecord};
+use crate::state::{Record, ServiceRecord, StateDir};
 
 /// Returns the record with the goals of the attempts that took effect entered as released, and the
 /// compose services that are therefore unverified.
@@ -25,7 +25,7 @@ use crate::state::{Record, ServiceRecord};
 pub fn apply_attempts(
     record: &Record,
     containers: &[Container],
-    models_dir: &Path,
+    state: &StateDir,
     repo_compose_files: &BTreeSet<String>,
     mut made_from: impl FnMut(&Container, &ServiceRecord) -> Definition,
     has_configs_and_secrets: impl Fn(&Container, &ServiceRecord) -> bool,
@@ -58,7 +58,7 @@ pub fn apply_attempts(
                     // The container lacks the decrypted files of the goal.
                     _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
                     // renew made it: from its own folder, or from the repository in this very run.
-                    _ if Path::new(compose_files).starts_with(models_dir) => true,
+                    _ if state.is_model(Path::new(compose_files)) => true,
                     _ if repo_compose_files.contains(compose_files) && attempt.begun_now => true,
                     // From here on, somebody else may have made it, so its content must match.
                     _ if !has_configs_and_secrets(container, &attempt.goal) => false,

@@ -102,7 +102,7 @@ pub fn leave(
         clients.slot(config, &state, lock.service()).release()?;
     }
     for (lock, record) in &locked {
-        forget(clients, &state, lock, record, &handbacks)?;
+        forget(clients, config, &state, lock, record, &handbacks)?;
         if let Some(pause) = pause.filter(|_| config.service(lock.service()).is_some()) {
             pause::begin(&state, lock.service(), pause, clients.clock)?;
         }
@@ -121,6 +121,7 @@ pub fn leave(
 /// them, a later takeover would assume that an image was built from the working tree.
 fn forget(
     clients: &Clients<'_>,
+    config: &Config,
     state: &StateDir,
     lock: &ServiceLock,
     record: &Record,
@@ -129,7 +130,7 @@ fn forget(
     for retainer in record.images.retained.values() {
         retain::remove(clients, retainer)?;
     }
-    SecondTags::of(clients, state, lock.service()).remove_all();
+    SecondTags::of(clients, config, lock.service()).remove_all();
     pulled_tags::forget(clients, &record.images);
     for path in (0..STACKS_MAX).map(|index| state.model(lock.service(), index)) {
         if path.exists() && handbacks.iter().all(|stack| stack.model.as_ref() != Some(&path)) {

@@ -309,8 +309,11 @@ impl<'a> PushIntake<'a> {
         let text = pack.reader.content_at(&pack.commit.id, &path.to_string_lossy())?;
         match text.map(|text| config::parse_in_tree(&text, &config.path)).transpose() {
             // A reload never moves the state directory either.
-            Ok(loaded) => Ok(loaded
-                .map(|loaded| Config { state_dir: config.state_dir.clone(), ..loaded.config })),
+            Ok(loaded) => Ok(loaded.map(|loaded| Config {
+                state_dir: config.state_dir.clone(),
+                state_place: config.state_place.clone(),
+                ..loaded.config
+            })),
             Err(errors) => {
                 let first = errors.first().map(|error| error.headline()).unwrap_or_default();
                 let message = format!("the pushed configuration does not load: {first}");

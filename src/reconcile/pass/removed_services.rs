@@ -205,7 +205,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     for retainer in record.images.retained.values() {
         retain::remove(cx.clients, retainer)?;
     }
-    SecondTags::of(cx.clients, &cx.state, name).remove_all();
+    SecondTags::of(cx.clients, cx.config, name).remove_all();
     pulled_tags::forget(cx.clients, &record.images);
     // The data stays on the host, so the last versions are noted. A later compose service on that
     // data is compared with them.

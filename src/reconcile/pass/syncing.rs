@@ -51,7 +51,7 @@ use crate::stacks::source::path_owners::Ownership;
 use crate::stacks::source::pushed::PUSH_TRIGGER;
 use crate::stacks::source::target::TargetChoice;
 use crate::stacks::source::worktree::Worktree;
-use crate::stacks::source::{fetch, pushed, target};
+use crate::stacks::source::{fetch, pushed, state_link, target};
 use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
 use crate::state::images::silent_registries;
 use crate::state::{Silences, StateDir, known_services};
@@ -256,8 +256,10 @@ impl Pass {
         fetch::await_pending(clients, &request.config.repo)?;
         let git = open_or_clone(clients, request.config, git_deadline(request))?;
         state.prepare()?;
+        state_link::restore(request.config, &git)?;
         fetch::await_answer(clients, request.config, &git)?;
-        self.fetch(clients, request, git.recorded_at(state.running_git()), LockWait::default())
+        let git = git.recorded_at(state.running_git()).saving_closed_work_in(state.closed_work());
+        self.fetch(clients, request, git, LockWait::default())
     }
 
     /// Chooses the target and updates the files that no service uses, both under the repository

@@ -55,18 +55,23 @@ pub fn delete(
     mut files: BTreeSet<PathBuf>,
 ) -> BTreeSet<PathBuf> {
     // Never delete anything outside renew's folder of decrypted files.
-    files.retain(|file| file.parent() == Some(&state.opened()) && file.exists());
+    files.retain(|file| state.is_opened(file) && file.exists());
     if files.is_empty() {
         return files;
     }
     for other in state.recorded().iter().filter(|other| Some(other.as_str()) != owner) {
-        files = &files - &state.record(other).unwrap_or_default().opened;
+        let listed = state.record(other).unwrap_or_default().opened;
+        files.retain(|file| !listed.iter().any(|it| it.file_name() == file.file_name()));
     }
     let Ok(Ok(containers)) = clients.engine().map(|engine| engine.lasting_containers()) else {
         return files;
     };
-    let mounted: BTreeSet<&Path> =
-        containers.iter().flat_map(|it| &it.mounts).map(|it| Path::new(&it.source)).collect();
-    files.retain(|file| mounted.contains(file.as_path()) || Files::OWN.remove(file).is_err());
+    // A file has a second path, through the link in the working tree.
+    let mounts = containers.iter().flat_map(|it| &it.mounts);
+    let mounted: BTreeSet<_> = mounts.filter_map(|it| Path::new(&it.source).file_name()).collect();
+    files.retain(|file| {
+        let name = file.file_name().unwrap_or_default();
+        mounted.contains(name) || Files::OWN.remove(&state.opened().join(name)).is_err()
+    });
     files
 }

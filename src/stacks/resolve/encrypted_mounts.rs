@@ -24,7 +24,7 @@ use crate::stacks::model::storage::opened;
 use crate::stacks::model::storage::opened::{Delivery, FileUse};
 use crate::state::{Resolved, StateDir};
 use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{replace, text_or_empty};
+use crate::sys::disk::fs::{real, replace, text_or_empty};
 use crate::sys::disk::temp::TempDir;
 use crate::sys::sha256::sha256;
 
@@ -144,7 +144,13 @@ impl EncryptedMounts<'_> {
             self.mode_in_git(file),
             sha256(&self.plain(file)?)
         ));
-        Ok(StateDir::at(&self.resolver.state_dir).opened().join(name))
+        let state = StateDir::at(&self.resolver.state_dir);
+        // Another path would recreate the container. So a file that was opened while the state lay in
+        // the working tree keeps that path, which now leads through the link.
+        let in_tree = self.resolver.link_to_state().map(|link| link.join("opened").join(&name));
+        let listed = state.record(self.service.name.as_str()).unwrap_or_default().opened;
+        let kept = listed.into_iter().find(|path| Some(in_real_tree(path)) == in_tree);
+        Ok(kept.unwrap_or_else(|| state.opened().join(name)))
     }
 
     fn mode_in_git(&self, file: &str) -> u32 {
@@ -166,6 +172,7 @@ impl EncryptedMounts<'_> {
             };
             owner = original;
         }
+        let plain_path = &state.opened().join(plain_path.file_name().unwrap_or_default());
         // The engine creates a missing bind source as a folder that everybody can read. After a
         // loss of the state directory, both `plain_path` and its parent may be such folders.
         Files::OWN.create_private_dirs(&state.opened())?;
@@ -183,4 +190,10 @@ impl EncryptedMounts<'_> {
         Files::OWN.rename(&new, plain_path)?;
         Files::OWN.sync_dir(&state.opened())
     }
+}
+
+/// The path `TREE/.renew/opened/HASH` of a plain text, with the real path of the tree.
+fn in_real_tree(plain_path: &Path) -> PathBuf {
+    let tree = plain_path.ancestors().nth(3).unwrap_or(plain_path);
+    real(tree).join(plain_path.strip_prefix(tree).unwrap_or(plain_path))
 }

@@ -29,7 +29,7 @@ pub fn check_commit(
         return Ok(None);
     }
     let listing = git::objects::tree::shared(git, &wanted.tree)?;
-    refuse_state(&config.state_dir, git.top(), &listing)?;
+    refuse_state(config.state_name(), git.top(), &listing)?;
     Ok(Some(listing))
 }
 
@@ -37,7 +37,7 @@ pub fn check_commit(
 pub fn clone_check(config: &Config) -> impl Fn(&Listing) -> Result<(), Problem> + '_ {
     let dir = &config.repo.dir;
     let top = std::fs::canonicalize(dir).unwrap_or_else(|_| dir.clone());
-    move |listing| refuse_state(&config.state_dir, &top, listing)
+    move |listing| refuse_state(config.state_name(), &top, listing)
 }
 
 /// Refuses a commit that contains renew's state directory, or replaces one of its parent folders

@@ -10,7 +10,9 @@ use crate::problem::Problem;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::StateFile;
 use crate::sys;
+use crate::sys::disk::files::Files;
 use crate::sys::disk::lock::Lock;
+use crate::text::sanitize::shell_word;
 
 /// Room for some 200,000 packed references.
 const REFS_BYTES_MAX: u64 = 16 << 20;
@@ -41,16 +43,33 @@ pub struct SavedWorkEntry {
     /// `commits` may be incomplete.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relisted: bool,
+    /// The folder with copies of the edited files that were closed to other users. The reference lacks
+    /// their edits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_files: Option<PathBuf>,
 }
 
 impl SavedWorkEntry {
     /// The command that shows it.
     pub fn show_command(&self) -> String {
         let (tree, name) = (self.tree.display(), &self.reference);
-        match self.edited.is_empty() {
+        let in_git = match self.edited.is_empty() {
             true => format!("git -C {tree} log -p --max-count=5 {name}"),
             // The first parent is what was checked out.
             false => format!("git -C {tree} diff {name}^ {name}"),
+        };
+        match &self.closed_files {
+            Some(folder) => format!("{in_git}; grep -r ^ {}", shell_word(folder)),
+            None => in_git,
+        }
+    }
+
+    /// Deletes its copies of closed files.
+    pub(crate) fn delete_copies(&self, state: &StateDir) {
+        // The stored path may be one from before the state has moved.
+        let name = self.closed_files.as_ref().and_then(|folder| folder.file_name());
+        if let Some(name) = name {
+            let _ = Files::OWN.remove_all(&state.closed_work().join(name));
         }
     }
 
@@ -113,5 +132,14 @@ mod tests {
             format!("git -C /opt/shop diff {0}^ {0}", "refs/renew/saved/20261121T030042-829Z")
         );
         assert_eq!(serde_json::to_string_pretty(&file).unwrap() + "\n", GOLDEN, "and written so");
+    }
+
+    #[test]
+    fn an_entry_with_closed_files_is_read_for_ever() {
+        let golden = include_str!("../../../tests/golden/put-aside-v1-closed.json");
+        let file: File = serde_json::from_str(golden).unwrap();
+        let command = file.put_aside[0].show_command();
+        assert!(command.ends_with("; grep -r ^ /var/lib/renew/saved/20261121T030042-829Z"));
+        assert_eq!(serde_json::to_string_pretty(&file).unwrap() + "\n", golden, "and written so");
     }
 }

@@ -191,6 +191,31 @@ impl StateDir {
         self.root.join("opened")
     }
 
+    /// The folder for saved edits of files that were closed to other users.
+    pub(crate) fn closed_work(&self) -> PathBuf {
+        self.root.join("saved")
+    }
+
+    /// Returns true for the path of a decrypted file.
+    pub(crate) fn is_opened(&self, file: &Path) -> bool {
+        self.is_in("opened", file)
+    }
+
+    /// Returns true for the path of an applied model.
+    pub(crate) fn is_model(&self, file: &Path) -> bool {
+        self.is_in("models", file)
+    }
+
+    /// Containers and records keep the path that a file had while the state lay in the working tree.
+    fn is_in(&self, folder: &str, file: &Path) -> bool {
+        let own = self.root.join(folder);
+        file.parent().is_some_and(|parent| {
+            parent == own
+                || parent.ends_with(Path::new(".renew").join(folder))
+                    && (!parent.exists() || real(parent) == real(&own))
+        })
+    }
+
     /// The folder for temporary files of runs.
     pub fn temp(&self) -> PathBuf {
         self.root.join("tmp")

@@ -36,6 +36,14 @@ impl ServiceLock {
 }
 
 impl StateDir {
+    /// The files of all locks that have ever been taken in the directory.
+    pub(crate) fn lock_files(&self) -> Vec<PathBuf> {
+        let list = |folder| Files::OWN.list(&self.root().join(folder)).unwrap_or_default();
+        let mut files = [list(""), list("self")].concat();
+        files.retain(|path| path.to_string_lossy().ends_with("lock") && path.is_file());
+        [files, list("locks")].concat()
+    }
+
     /// Takes the lock of a service for one run.
     ///
     /// # Errors

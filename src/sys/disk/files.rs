@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD, accessat};
@@ -103,6 +103,23 @@ impl Files {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true);
         self.work(|| super::fs::open_plain(&mut options, path)?.write_all(content))
+    }
+
+    /// Adds to the end of a file, as [`Files::write`] writes one.
+    pub(crate) fn append(self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let mut options = OpenOptions::new();
+        options.append(true).create(true);
+        self.work(|| super::fs::open_plain(&mut options, path)?.write_all(content))
+    }
+
+    /// Copies a file that this user may read `to` a new one of renew's, of mode 0600, and flushes that.
+    pub(crate) fn copy_to_own(self, from: &Path, to: &Path) -> io::Result<()> {
+        let mut source =
+            self.work(|| super::fs::open_plain(OpenOptions::new().read(true), from))?;
+        let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
+        io::copy(&mut source, &mut copy)?;
+        copy.set_modified(source.metadata()?.modified()?)?;
+        copy.sync_all()
     }
 
     /// Makes a link at `path`.

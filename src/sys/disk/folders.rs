@@ -257,6 +257,31 @@ fn tool(program: &str, deadline: Duration) -> Job {
     Job::new(program, deadline).env("PATH", env::search_path()).env("LC_ALL", "C")
 }
 
+/// Copies a small folder of renew's with its modes and owners, and flushes the copy. Sockets are left out.
+pub(crate) fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
+    let (files, meta) = (Files::OWN, from.symlink_metadata()?);
+    if meta.is_symlink() {
+        return files.link(&from.read_link()?, to);
+    } else if meta.is_file() {
+        files.copy_to_own(from, to)?;
+    } else if meta.is_dir() {
+        files.create_private_dirs(to)?;
+        files.drop_default_acl(to);
+        for entry in fs::read_dir(from)? {
+            let name = entry?.file_name();
+            copy_durably(&from.join(&name), &to.join(&name))?;
+        }
+    } else {
+        return Ok(());
+    }
+    let copy = fs::File::open(to)?;
+    if geteuid().is_root() {
+        files.set_owner(to, meta.uid(), meta.gid())?;
+    }
+    copy.set_permissions(meta.permissions())?;
+    copy.sync_all()
+}
+
 /// Gives each of two folders the place of the other, in one step.
 pub(crate) fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)

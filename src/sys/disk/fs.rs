@@ -282,6 +282,22 @@ pub(crate) fn is_full(path: &Path) -> bool {
     })
 }
 
+/// `path`, or the nearest folder above it that exists.
+pub(crate) fn existing(path: &Path) -> &Path {
+    path.ancestors().find(|dir| dir.exists()).unwrap_or(path)
+}
+
+/// Returns true if this process may create files in a folder.
+pub(crate) fn is_writable(folder: &Path) -> bool {
+    rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
+}
+
+/// Returns true if `path` lies on tmpfs or ramfs, which a reboot empties (statfs(2)).
+pub(crate) fn is_in_memory(path: &Path) -> bool {
+    // The field is signed, and on some machines too narrow for these numbers.
+    rustix::fs::statfs(path).is_ok_and(|it| matches!(it.f_type as u32, 0x0102_1994 | 0x8584_58f6))
+}
+
 /// Returns true if the file system of `path` is mounted `noexec` (mount(8)).
 pub fn is_noexec(path: &Path) -> bool {
     rustix::fs::statvfs(path)

@@ -111,6 +111,42 @@ impl Lock {
     }
 }
 
+/// A lock on a folder itself, for which nothing is written. Dropping it, or dying, frees it.
+#[derive(Debug)]
+pub(crate) struct FolderLock(#[expect(dead_code, reason = "held open")] File);
+
+impl FolderLock {
+    /// The time between two tries of [`FolderLock::shared`].
+    const RETRY: Duration = Duration::from_millis(50);
+
+    /// Takes the lock for one of many holders. `None` if that fails, or takes longer than `patience`.
+    pub(crate) fn shared(folder: &Path, patience: Duration, clock: &dyn Clock) -> Option<Self> {
+        let (file, start) = (File::open(folder.join(".")).ok()?, clock.monotonic());
+        loop {
+            match file.try_lock_shared() {
+                Ok(()) => return Some(FolderLock(file)),
+                Err(TryLockError::WouldBlock) if clock.monotonic() - start < patience => {
+                    Cancel::default().park(Self::RETRY);
+                }
+                Err(_) => return None,
+            }
+        }
+    }
+
+    /// Takes the lock alone.
+    ///
+    /// # Errors
+    /// Fails if the folder cannot be opened, or another process has the lock.
+    pub(crate) fn try_exclusive(folder: &Path) -> io::Result<Self> {
+        let file = File::open(folder.join("."))?;
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => Err(io::Error::other(holder(&file) + " uses it")),
+            // NFS locks no folder (flock(2)).
+            Ok(()) | Err(TryLockError::Error(_)) => Ok(FolderLock(file)),
+        }
+    }
+}
+
 fn watch(file: File, path: &Path, doorbell: &Doorbell) {
     if let Err(cause) = release::ring_when_free(file, doorbell) {
         log::debug!("cannot watch {}: {cause}", path.display());

@@ -25,6 +25,10 @@ const TICK_MS: u64 = 10;
 /// A running process.
 #[derive(Debug)]
 pub struct HostProcess {
+    /// Its id.
+    pub id: u32,
+    /// The name of its program, of at most 15 bytes.
+    pub name: String,
     /// Its program and arguments.
     pub args: Vec<OsString>,
     /// Its working directory, if this process may see it.
@@ -36,15 +40,24 @@ pub fn named(prefix: &str) -> Vec<HostProcess> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let path = entry.path();
-        if fs::read(path.join("comm")).is_ok_and(|name| name.starts_with(prefix.as_bytes()))
+        if let Ok(id) = entry.file_name().to_string_lossy().parse()
+            && let name = crate::sys::env::process_name(&path)
+            && name.starts_with(prefix)
             && let Ok(line) = fs::read(path.join("cmdline"))
         {
             let args = line.split(|byte| *byte == 0).map(|arg| OsStr::from_bytes(arg).to_owned());
             let dir = fs::read_link(path.join("cwd")).ok();
-            found.push(HostProcess { args: args.collect(), dir });
+            found.push(HostProcess { id, name, args: args.collect(), dir });
         }
     }
     found
+}
+
+/// Lists the visible processes but this one and those that have started it, such as sudo.
+pub(crate) fn others() -> Vec<HostProcess> {
+    let parent = |id: &u32| stat_fields(&id.to_string()).get(PARENT_FIELD)?.parse().ok();
+    let own = Vec::from_iter(std::iter::successors(Some(std::process::id()), parent));
+    named("").into_iter().filter(|process| !own.contains(&process.id)).collect()
 }
 
 /// Returns true if `pid` shows a process of that `container` here.

@@ -54,6 +54,12 @@ impl Watched {
     }
 }
 
+impl Drop for World {
+    fn drop(&mut self) {
+        crate::default_states::remove_for(self.root.path());
+    }
+}
+
 impl World {
     /// Creates the repositories, with these files in the first commit.
     pub fn with(files: &[(&str, &str)]) -> World {

@@ -17,7 +17,7 @@ use crate::state::Record;
 /// creates no container and they are known to be kept.
 pub fn secure(scope: RunScope<'_>, plan: &mut Plan, record: &mut LockedRecord<'_>) {
     replace_dropped(scope, plan, record);
-    let tags = SecondTags::of(scope.cx.clients, &scope.cx.state, scope.name());
+    let tags = SecondTags::of(scope.cx.clients, scope.cx.config, scope.name());
     // Renew the second tags before containers are created, unless all are known to be there. Do so
     // too if one is seen to be missing, as after `docker image prune -a`.
     let makes = plan.actions.iter().any(Action::makes);

@@ -54,9 +54,9 @@ impl Resolver<'_> {
         let NamedFiles { outside: mut reached, files } =
             self.with_scan(export, scope, |scan| scan.reached())?;
         // Note for each compose service the files that compose takes from the host, not the commit.
-        let mut host_inputs = Reached::new();
+        let (mut host_inputs, state) = (Reached::new(), self.state_in_tree());
         for (file, users) in files {
-            let Some(path) = export.host_input(&file, &self.state_dir) else { continue };
+            let Some(path) = export.host_input(&file, &state) else { continue };
             for user in users {
                 host_inputs.entry(user).or_default().insert(path.to_string_lossy().into_owned());
             }

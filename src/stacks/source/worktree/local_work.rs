@@ -113,16 +113,21 @@ impl Worktree<'_> {
         for one in unlisted {
             all.push(SavedWorkEntry { relisted: true, ..entry_of(one, now) });
         }
-        if has_unlisted || !split_expired(all.clone(), &self.config.retention, now).1.is_empty() {
+        let has_stray_copies = all.iter().any(|it| it.closed_files.is_some() && !it.exists());
+        if has_unlisted
+            || has_stray_copies
+            || !split_expired(all.clone(), &self.config.retention, now).1.is_empty()
+        {
             self.store_unexpired(lock, all);
         }
     }
 
     /// Deletes the refs of the expired entries, and stores the other entries whose refs still
     /// exist.
-    fn store_unexpired(&self, lock: &Lock, mut all: Vec<SavedWorkEntry>) {
-        all.retain(SavedWorkEntry::exists);
+    fn store_unexpired(&self, lock: &Lock, all: Vec<SavedWorkEntry>) {
+        let (all, gone): (Vec<_>, Vec<_>) = all.into_iter().partition(SavedWorkEntry::exists);
         let (kept, expired) = split_expired(all, &self.config.retention, self.clients.clock.now());
+        gone.iter().chain(&expired).for_each(|old| old.delete_copies(self.state));
         let deleted = expired.iter().try_for_each(|old| {
             git::worktree::saved::delete(self.git, &old.repository, &old.reference)
         });
@@ -133,9 +138,25 @@ impl Worktree<'_> {
 }
 
 fn entry_of(saved: SavedWork, at: DateTime<Utc>) -> SavedWorkEntry {
-    let SavedWork { reference, tree, repository, work: LocalWork { edited, commits } } = saved;
+    let SavedWork {
+        reference,
+        tree,
+        repository,
+        work: LocalWork { edited, commits },
+        closed_files,
+    } = saved;
     let (mounted_by, relisted) = Default::default();
-    SavedWorkEntry { reference, at, tree, repository, edited, mounted_by, commits, relisted }
+    SavedWorkEntry {
+        reference,
+        at,
+        tree,
+        repository,
+        edited,
+        mounted_by,
+        commits,
+        relisted,
+        closed_files,
+    }
 }
 
 /// The compose services that mount one of these paths.
@@ -231,6 +252,7 @@ mod tests {
             mounted_by: Vec::new(),
             commits: commits.iter().map(|&text| text.to_owned()).collect(),
             relisted: days == 0,
+            closed_files: None,
         };
         let all = vec![
             entry(91, "person", &[]),

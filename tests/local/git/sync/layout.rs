@@ -45,7 +45,10 @@ fn a_subfolder_of_a_repository_can_be_synced() {
         ("src/main.c", "1"),
     ]);
     assert_eq!(renew_in(&site, "infra/host1", &["sync"]).code, 0);
-    assert!(site.world.has("infra/host1/.renew/locks"), "the state is beside renew.json");
+    assert!(
+        site.world.has("infra/host1/.renew/locks"),
+        "the link to the state is beside renew.json"
+    );
     assert_eq!(site.world.git(&site.world.host, &["status", "--porcelain"]), "");
     let id = site.world.publish(&[("src/main.c", "2"), ("infra/host1/c.yml", "2")]);
     let said = renew_in(&site, "infra/host1", &["sync", "--json"]);

@@ -306,12 +306,17 @@ fn state_and_signatures_are_not_trusted_in_another_users_tree() {
     let Some(site) = site_of_somebody() else { return };
     let service = json!({ "name": "shop", "compose_files": ["shop/c.yml"], "hosts": ["x"] });
     site.config(&json!({ "repo": { "dir": "host" }, "services": [service] }));
+    let link = site.world.host.join(".renew");
+    symlink(site.path("docker"), &link).unwrap();
     let told = site.refused();
     assert!(
         told.reason == "state_dir_open" && told.resolution.contains("set state_dir"),
         "{told:?}"
     );
-    assert!(!site.world.host.join(".renew").exists());
+    assert!(!link.join("locks").exists(), "root follows no link of the owner's");
+    fs::remove_file(&link).unwrap();
+    site.synced();
+    assert_eq!(link.read_link().unwrap(), crate::default_states::place_of(&site.world.host));
 
     write(&site.path("signers"), "ada ssh-ed25519 AAAA");
     site.configure(json!({ "allowed_signers": "signers" }));

@@ -23,8 +23,8 @@ pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
         paths.iter().filter(|(part, _)| *part == CONTEXT || part.starts_with(MORE_CONTEXTS))
     {
         let mut untracked = git::objects::tracked::untracked(cx.git, context).ok()?;
-        // renew's own state directory may lie in the context, and is not worth a note.
-        untracked.retain(|path| !cx.state.root().starts_with(scope.top().join(path)));
+        // renew's own state, or the link to it, may lie in the context, and is not worth a note.
+        untracked.retain(|path| !cx.config.state_name().starts_with(scope.top().join(path)));
         if untracked.is_empty() {
             continue;
         }

@@ -1,0 +1,74 @@
+//! Keeps `.renew` in the working tree a link to the state outside, which git ignores. renew itself
+//! works without it, but scripts, older versions and the mounts of older containers go through it.
+
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use crate::config::Config;
+use crate::config::state_place::{LINK, StatePlace, TREE_FILE, tree_of};
+use crate::git::{self, Git};
+use crate::problem::{Cause, Problem};
+use crate::sys::disk::files::Files;
+use crate::sys::disk::{folders, fs};
+use crate::sys::threads::mutex::locked;
+
+/// The file that tells a copy of a state from one that has been in use.
+pub(crate) const ARRIVING_FILE: &str = "arriving";
+
+/// Makes the link again if it is missing or wrong, and finishes a move of the state. A tree that
+/// cannot be written goes without.
+///
+/// # Errors
+/// Fails if a state has appeared in the tree since the configuration was loaded, as on a disk that is
+/// mounted late.
+pub(crate) fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
+    static TURN: Mutex<()> = Mutex::new(());
+    let state = &config.state_dir;
+    let Some(place) = config.state_place.as_ref().filter(|it| it.link != *state) else {
+        return Ok(());
+    };
+    let _turn = locked(&TURN);
+    if place.has_folder_in_tree() && place.current() == place.link {
+        let (found, own) = (place.link.display(), state.display());
+        let message = format!("the state is in {found}, but this process has begun with {own}");
+        return Err(Problem::setup(Cause::StateDir, message, "start renew again"));
+    }
+    if let Err(cause) = claim(place, state).and_then(|()| link(place, state, git)) {
+        log::debug!("cannot link {} to the state: {cause}", place.link.display());
+    }
+    Ok(())
+}
+
+/// The name that a folder in the place of the link has while it is deleted.
+pub(crate) fn leftover(place: &StatePlace) -> PathBuf {
+    place.link.with_file_name(format!("{LINK}~moved"))
+}
+
+/// Notes in the state whose it is.
+fn claim(place: &StatePlace, state: &Path) -> io::Result<()> {
+    if !place.is_named_after_tree(state) || tree_of(state).as_ref() == Some(&place.tree) {
+        return Ok(());
+    }
+    let _ = Files::OWN.remove(&state.join(ARRIVING_FILE));
+    fs::replace(&state.join(TREE_FILE), place.tree.as_os_str().as_bytes())
+}
+
+fn link(place: &StatePlace, state: &Path, git: &Git<'_>) -> io::Result<()> {
+    let (files, path, leftover) = (git.files(), &place.link, leftover(place));
+    // The engine makes empty folders for the sources of mounts, which only root may remove.
+    if place.has_folder_in_tree() && folders::has_only(path, &|_| false) {
+        files.rename(path, &leftover)?;
+    }
+    if leftover.symlink_metadata().is_ok() {
+        let _ = files.remove_all(&leftover);
+    }
+    git::worktree::exclude::add(git, LINK)?;
+    match path.read_link() {
+        Ok(target) if target == state => return Ok(()),
+        Ok(_) => files.remove(path)?,
+        Err(_) => {}
+    }
+    files.link(state, path)
+}
