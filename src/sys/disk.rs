@@ -8,6 +8,7 @@ pub mod fs;
 pub(crate) mod host_path;
 pub mod in_place;
 pub mod lock;
+pub(crate) mod mirror;
 pub(crate) mod mount_table;
 pub mod open_watch;
 pub mod path;

@@ -5,9 +5,10 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, open, openat, symlinkat, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, open, openat, readlinkat, symlinkat, unlinkat};
 
 /// Opens a folder, and nothing else. `openat2` with `RESOLVE_BENEATH` would do the same for a whole
 /// path at once; step by step it holds on every kernel and under every seccomp profile.
@@ -71,11 +72,24 @@ impl Beneath {
         File::from(openat(above, name, flags | OFlags::CLOEXEC, mode)?).write_all(content)
     }
 
-    /// Opens what is at a path for reading, unless it is a link. Waits for no FIFO.
+    /// Opens what is at a path for reading, unless it is a link. Waits for no FIFO. The empty path is
+    /// the folder itself.
     pub(crate) fn open(&mut self, path: &Path) -> io::Result<File> {
+        if path.as_os_str().is_empty() {
+            return self.root.try_clone().map(File::from);
+        }
         let (above, name) = self.above(path)?;
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
         Ok(openat(above, name, flags | OFlags::CLOEXEC, Mode::empty())?.into())
+    }
+
+    /// Reads the target of a link. Anything else counts as not found.
+    pub(crate) fn read_link(&mut self, path: &Path) -> io::Result<PathBuf> {
+        let (above, name) = self.above(path)?;
+        match readlinkat(above, name, Vec::new()) {
+            Err(rustix::io::Errno::INVAL) => Err(io::ErrorKind::NotFound.into()),
+            target => Ok(OsStr::from_bytes(target?.as_bytes()).into()),
+        }
     }
 
     /// Removes a file or a link.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -19,10 +20,25 @@ use super::files::Files;
 use super::temp::TempDir;
 use super::{flush, mount_table};
 use crate::sys::exec::Job;
+use crate::sys::threads::mutex::locked;
 use crate::sys::{container, env};
 
 /// The unit of `st_blocks`.
-const BLOCK_BYTES: u64 = 512;
+pub(super) const BLOCK_BYTES: u64 = 512;
+
+/// The most files that are flushed one by one. For more it is quicker to flush the whole file system,
+/// although that may be busy with a download.
+pub(super) const ONE_BY_ONE_MAX: usize = 500;
+
+/// The files that keep git and backups out of a folder of copies. The second follows the Cache
+/// Directory Tagging Specification.
+const MARKS: [(&str, &str); 2] = [
+    (".gitignore", "*\n"),
+    ("CACHEDIR.TAG", "Signature: 8a477f597d28d172789f06886806bc55\n# Copies of data, by renew.\n"),
+];
+
+/// Taken while a folder of copies is made or removed, since the runs of several services share one.
+static HOLDERS: Mutex<()> = Mutex::new(());
 
 /// The largest file whose reflink is tried. The writers of a file wait meanwhile.
 const PROBE_BYTES_MAX: u64 = 64 << 20;
@@ -44,7 +60,7 @@ pub(crate) struct Limit {
 }
 
 impl Limit {
-    const NONE: Limit = Limit { bytes: u64::MAX, entries: usize::MAX };
+    pub(super) const NONE: Limit = Limit { bytes: u64::MAX, entries: usize::MAX };
 }
 
 /// The [`size`] of a folder; `None` as soon as it is seen to exceed a limit.
@@ -143,6 +159,11 @@ pub(crate) fn inode(folder: &Path) -> Option<u64> {
     (super::fs::real(folder) == folder).then(|| meta.ino())
 }
 
+/// Returns true for a folder of this user's, without a link on its way.
+pub(crate) fn is_own(folder: &Path) -> bool {
+    inode(folder).is_some() && folder.metadata().is_ok_and(|it| it.uid() == env::effective_uid())
+}
+
 /// Returns true if `folder` exists without a link on its way, on the file system of `other`.
 pub(crate) fn is_beside(other: &Path, folder: &Path) -> bool {
     inode(folder).is_some() && device(folder) == device(other)
@@ -173,21 +194,24 @@ pub(crate) fn has_reflinks(folder: &Path) -> io::Result<bool> {
     }
 }
 
-/// Makes the empty folder `copy` and the one that holds it, which git ignores. Fails on a file system
-/// that could not exchange it later.
+/// Makes the empty folder `copy` and the one that holds it, which is closed to other users, git and
+/// backups. Fails on a file system that could not exchange it later.
 pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
-    let holder = copy.parent().unwrap_or(copy);
+    let (holder, _alone) = (copy.parent().unwrap_or(copy), locked(&HOLDERS));
     Files::OWN.create_dirs(holder)?;
-    if inode(holder).is_none() || holder.metadata()?.uid() != env::effective_uid() {
+    if !is_own(holder) {
         return Err(io::Error::other(format!("{} is not a folder of renew's", holder.display())));
     }
-    // If a power cut emptied it, git would list the copies, and `git clean` would remove them.
-    let (ignore, all) = (Path::new(".gitignore"), b"*\n");
-    if !Files::OWN.read(&holder.join(ignore), 16).is_ok_and(|content| content == all) {
-        Files::OWN.write(&holder.join(ignore), all)?;
+    Files::OWN.set_mode(holder, 0o700)?;
+    for (name, text) in MARKS {
+        let (mark, text) = (holder.join(name), text.as_bytes());
+        if !Files::OWN.read(&mark, text.len() as u64).is_ok_and(|content| content == text) {
+            Files::OWN.write(&mark, text)?;
+        }
     }
-    flush::paths(Files::OWN, holder, &[ignore])?;
     fs::create_dir(copy)?;
+    // If a power cut emptied the marks, git would list the copies, and `git clean` would remove them.
+    flush::paths(Files::OWN, holder, &MARKS.map(|(name, _)| Path::new(name)))?;
     Files::OWN.set_mode(copy, 0o700)?;
     exchange_in(copy)
 }
@@ -195,6 +219,13 @@ pub(crate) fn make_place_for(copy: &Path) -> io::Result<()> {
 /// Fails if the file system of a folder cannot exchange two folders. Leaves nothing in it.
 pub(crate) fn try_exchange(folder: &Path) -> io::Result<()> {
     exchange_in(TempDir::create_in(folder)?.path())
+}
+
+/// Returns true if what lies in one folder can be exchanged with what lies in the other. Leaves nothing
+/// in them.
+pub(crate) fn can_exchange_between(one: &Path, other: &Path) -> bool {
+    let probe = || exchange(TempDir::create_in(one)?.path(), TempDir::create_in(other)?.path());
+    device(one) == device(other) && probe().is_ok()
 }
 
 /// Returns true if a folder lies on ext4 or XFS, which need no such probe (statfs(2)).
@@ -238,10 +269,8 @@ pub(crate) fn copy_job(folder: &Path, copy: &Path, deadline: Duration) -> Job {
     tool("cp", deadline).args(options).args([folder, copy])
 }
 
-/// The job that writes a finished `copy` to the disk. Only for one with many files is it quicker to
-/// flush the whole file system, although that may be busy with a download.
+/// The job that writes a finished `copy` to the disk.
 pub(crate) fn flush_job(copy: &Path, deadline: Duration) -> Job {
-    const ONE_BY_ONE_MAX: usize = 500;
     let Ok(Some(paths)) = flush::below(copy, ONE_BY_ONE_MAX) else {
         return flush_all_job(copy, deadline);
     };
@@ -294,9 +323,10 @@ pub(crate) fn remove_copy(copy: &Path) -> io::Result<()> {
         return Ok(());
     }
     if_there(Files::OWN.remove_all(copy))?;
-    let ignore = holder.join(".gitignore");
-    if Files::OWN.list(holder)?.iter().all(|entry| *entry == ignore) {
-        if_there(Files::OWN.remove(&ignore))?;
+    let (marks, _alone) = (MARKS.map(|(name, _)| holder.join(name)), locked(&HOLDERS));
+    if if_there(Files::OWN.list(holder))?.is_some_and(|all| all.iter().all(|it| marks.contains(it)))
+    {
+        marks.iter().try_for_each(|mark| if_there(Files::OWN.remove(mark)).map(drop))?;
         Files::OWN.remove_dir(holder)?;
     }
     Ok(())
