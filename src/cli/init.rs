@@ -109,8 +109,6 @@ Example:
   cd /srv/stacks && renew --config /etc/renew/renew.json init
 ";
 
-const DATA: &str = "a rollback leaves it as it is. To have it copied before each new image, \
-                    read about \"snapshot\": true in docs/snapshots.md.";
 const SITES: &str = "\"verify\": {\"sites\": true} undoes a change after which a site no longer \
                      answers through this host's proxy. See docs/proxy.md.";
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
@@ -155,12 +153,11 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
                 )
             }));
             let sites = Screen::of_stdout().item("Sites: ", &about_sites(&clients, &draft));
-            let data = Screen::of_stdout().item("Data: ", DATA);
             let first =
                 if draft.notes.is_empty() { "" } else { "check the points above, and run " };
             let next = first.to_owned() + &own.map_or(NEXT.to_owned(), |it| it.next());
             output::print_text(
-                &(wrote + &notes + &sites + &data + &Screen::of_stdout().item("Next: ", &next)),
+                &(wrote + &notes + &sites + &Screen::of_stdout().item("Next: ", &next)),
                 Vec::new(),
             )
         }

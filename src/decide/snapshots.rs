@@ -52,6 +52,19 @@ pub(crate) enum Reach {
     Labels,
 }
 
+/// The way in which a snapshot is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Method {
+    /// While the containers run, as far as that can be done. Nobody has written `snapshot`.
+    Live,
+    /// With its owners and clients stopped, as a written `snapshot` asks.
+    Stopped,
+}
+
+impl Method {
+    pub(crate) const ALL: [Method; 2] = [Method::Live, Method::Stopped];
+}
+
 /// The compose services whose new image calls for a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotFor {

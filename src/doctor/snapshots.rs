@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::finding::{Finding, Host};
-use crate::config::Service;
+use crate::decide::snapshots::Method;
 use crate::reconcile::Cover;
 use crate::state::StateDir;
 use crate::text::size::bytes;
@@ -17,7 +17,7 @@ pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
         .map(|it| {
             it.with_settings(&state.record(it.name.as_str()).unwrap_or_default().settings.latest)
         })
-        .filter(Service::takes_snapshots);
+        .filter(|it| it.takes_snapshots(Method::Stopped));
     let listing: BTreeSet<String> = listing.map(|it| it.name.to_string()).collect();
     for name in &(&listing | &state.recorded().into_iter().collect()) {
         let data = state.record(name).unwrap_or_default().data;

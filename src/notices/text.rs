@@ -57,8 +57,13 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
     if let Some(change) = change.filter(|_| line.level != EventLevel::Info) {
         quote_programs(change, markup, &mut output);
     }
+    // Advice is left out if the message has it already, or if it only leads to the quoted output.
+    let is_said = |part: &&str| {
+        part.starts_with('`') && line.msg.ends_with(part)
+            || !output.is_empty() && shows_output(part)
+    };
     let advice =
-        if output.is_empty() { line.resolution.clone() } else { next_step(&line.resolution) };
+        Vec::from_iter(line.resolution.split("; ").filter(|part| !is_said(part))).join("; ");
     let mut details = Vec::new();
     if line.reason != line.event.to_string() {
         details.push(format!("Reason: {}", line.reason_for_people()));
@@ -115,11 +120,8 @@ fn advice_pieces(text: &str) -> Vec<Piece> {
     pieces
 }
 
-/// Advice without the parts that only lead to the output, which the notice quotes.
-fn next_step(resolution: &str) -> String {
-    let shows_output =
-        |part: &&str| part.starts_with("`renew why ") || part.starts_with("look at `docker logs ");
-    resolution.split("; ").filter(|part| !shows_output(part)).collect::<Vec<_>>().join("; ")
+fn shows_output(advice: &str) -> bool {
+    advice.starts_with("`renew why ") || advice.starts_with("look at `docker logs ")
 }
 
 fn quote_programs(change: &HistoryEntry, markup: Markup, lines: &mut Vec<String>) {

@@ -44,7 +44,7 @@ use crate::wait::{Halt, Resumable};
 use stack_waves::StackWaves;
 use work::StackWork;
 
-pub use work::{Apply, Tree};
+pub use work::{Apply, BeforeStart, Tree};
 
 /// The work that an apply has left to do. It is kept between two calls of `advance`.
 pub struct Remaining {

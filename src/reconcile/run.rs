@@ -139,7 +139,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             Stage::go_back_or_ahead(course, scope, plan, record, applied, report)?
         }
         // 10. Take a snapshot
-        Stage::Snapshot(snapshotting) => {
+        Stage::Snapshot(catching_up, snapshotting) => {
+            catching_up.advance(scope, plan, record, applied, report)?;
             snapshotting.advance(scope, plan, record, applied, report)?;
             change::ask_sites(scope, plan, record, applied)?;
             // 11. Move the files
@@ -151,6 +152,8 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 12. Apply
         Stage::Apply(phases) => {
             restarts::apply(phases, scope, plan, record, applied, report)?;
+            // No new image has started on the data of these, so they are not needed.
+            applied.pending_snapshots.clear();
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify
@@ -293,8 +296,8 @@ struct Locked {
     began: DateTime<Utc>,
     record: Record,
     state: State,
-    /// The network traffic seen since a snapshot. It decides whether that may still be restored.
-    traffic: RefCell<Traffic>,
+    /// The network traffic seen since each snapshot. It decides whether that may still be restored.
+    traffic: RefCell<Vec<Traffic>>,
     /// How the compose services compare with git after the run. It is stored when the run ends.
     compared: RefCell<Option<Compared>>,
 }
@@ -416,7 +419,7 @@ impl Locked {
     /// turn.
     fn advance(&mut self, cx: &Context<'_>, service: &Service) -> Resumable<ServiceReport> {
         // Take another sample of the traffic, if one is due.
-        self.traffic.get_mut().poll_if_due(cx.clients);
+        self.traffic.get_mut().iter_mut().for_each(|traffic| traffic.poll_if_due(cx.clients));
         let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
         let scope = RunScope { traffic, compared, ..RunScope::sync(cx, service, &self.lock) };
         let mut record = LockedRecord::new(scope, &self.lock, &mut self.record);

@@ -11,7 +11,8 @@
 //!   the data and on each other.
 //! - `data_scan` chooses what is copied, given the `obstacles`. `cover` reports that for `doctor`.
 //! - `outside` finds what belongs with a snapshot and would not go back with it.
-//! - `copy` takes the snapshot.
+//! - `copy` takes the snapshot with its writers stopped, and `live_copy` while they run. `quota` keeps
+//!   the live ones from filling a disk.
 //! - `traffic` and `neighbours` see who could write afterwards, since a restore would undo those
 //!   writes. `unattended` judges a change that no run watched because renew was killed.
 //! - `restore` exchanges the folders, and `git_repositories` tells whether that may move the branch.
@@ -23,18 +24,23 @@ pub mod copy;
 pub mod cover;
 pub mod data_scan;
 pub mod git_repositories;
+pub mod live_copy;
 pub mod members;
 pub mod neighbours;
 pub mod obstacles;
 pub mod outside;
 pub mod places;
+pub mod quota;
 pub mod restore;
 pub mod traffic;
 pub mod unattended;
 pub mod users;
 
+use crate::events::Event;
 use crate::problem::{Cause, Problem};
-use crate::state::{CopyStage, DataRecord};
+use crate::reconcile::context::Context;
+use crate::reconcile::record::publish;
+use crate::state::{CopyStage, DataCopy, DataRecord};
 use crate::sys::container;
 use crate::sys::disk::folders;
 
@@ -62,6 +68,20 @@ pub fn delete_unused(data: &mut DataRecord) -> bool {
             .is_err()
     });
     data.copies.len() != before
+}
+
+/// Publishes that a snapshot of a service is deleted, and returns that as a note.
+pub fn announce_deletion(cx: &Context<'_>, service: &str, copy: &DataCopy) -> String {
+    let message = format!(
+        "the snapshot of {} for release {} is deleted: {}",
+        copy.of,
+        copy.release,
+        copy.path.display()
+    );
+    let event =
+        Event::Note { reason: "snapshot_deleted", service: Some(service), message: &message };
+    publish::event(cx.clients, cx.config, event);
+    message
 }
 
 /// The words with which the message of an obstacle begins.

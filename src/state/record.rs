@@ -482,6 +482,7 @@ mod tests {
             include_str!("../../tests/golden/service-record-v1-conduct.json"),
             include_str!("../../tests/golden/service-record-v1-seen.json"),
             include_str!("../../tests/golden/service-record-v1-partial.json"),
+            include_str!("../../tests/golden/service-record-v1-live.json"),
             include_str!("../../tests/golden/service-record-v1-waiting.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::ServiceRecord;
 use super::storage::file::is_zero;
 use crate::decide::plan::ServiceKey;
+use crate::decide::snapshots::Method;
 use crate::sys::disk::folders;
 use crate::text::size::bytes;
 
@@ -101,6 +102,12 @@ pub struct DataCopy {
     /// True if renew has left some of that out, and not a person's list. It never goes back by itself then.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub is_partial: bool,
+    /// True if it was taken without a setting, while containers ran.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub is_live: bool,
+    /// The owners and clients whose old version ran on after it, until a later step of the change.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub old_versions: BTreeSet<ServiceKey>,
 }
 
 /// The purpose of a copy.
@@ -223,6 +230,11 @@ impl DataCopy {
     /// Returns true if it has taken the place of the data.
     pub(crate) fn is_back(&self) -> bool {
         self.inode.is_some() && folders::inode(&self.place) == self.inode
+    }
+
+    /// The way in which it was taken.
+    pub(crate) fn method(&self) -> Method {
+        if self.is_live { Method::Live } else { Method::Stopped }
     }
 
     pub(crate) fn is_snapshot(&self) -> bool {

@@ -62,6 +62,7 @@ mod data {
     pub mod databases;
     pub mod histories;
     pub mod later;
+    pub mod live;
     pub mod lying;
     pub mod neighbours;
     pub mod regret;

@@ -85,6 +85,8 @@ mod daemon {
 }
 mod data {
     mod callers;
+    mod instants;
+    mod live_cases;
     mod offers;
     mod outside;
     #[allow(dead_code, reason = "as above")]

@@ -26,6 +26,10 @@ pub enum Program {
     Postgres,
     /// The same as its makers' image starts it, with `pg_isready` and `pg_dumpall`.
     PostgresWithPassword,
+    /// `pgbench`.
+    Pgbench,
+    /// `mariadbd` and `mariadb`.
+    MariaDb,
     /// `/bin/nginx`, which by default reads `/etc/nginx/conf.d`.
     Nginx,
     /// `/bin/caddy`.
@@ -68,6 +72,12 @@ impl Program {
                     files.command(&postgres_home().join("bin").join(command));
                 }
                 files.text("/bin/database", include_str!("../programs/postgres-password.sh"));
+            }
+            Program::Pgbench => files.command(&postgres_home().join("bin/pgbench")),
+            Program::MariaDb => {
+                files.command(Path::new("/usr/sbin/mariadbd"));
+                files.commands(&["mariadb"]);
+                files.put(Path::new("/tmp"), Entry::Folder);
             }
             Program::Nginx => files.nginx(),
             Program::Caddy => files.command(Path::new("/usr/bin/caddy")),

@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::cli::common::clients::clients;
 use crate::config::value::ValueError;
 use crate::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
+use crate::decide::snapshots::Method;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::unmounted_entries;
 use crate::sys::threads::stop::Stop;
@@ -23,7 +24,9 @@ pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {
                 .about(service.name.as_str())
                 .because(cause)
         };
-        if service.wants_all_data_copied() && !service.snapshots_all_data() {
+        if service.wants_all_data_copied(Method::Stopped)
+            && !service.snapshots_all_data(Method::Stopped)
+        {
             let why = if service.has_peers() { "peers or a lease" } else { "start_first" };
             let message = format!("true does nothing in a service with {why}");
             warnings.push(about(&message, "list the data that is to be copied", &Cause::NoEffect));

@@ -11,6 +11,7 @@ use crate::config::value::choice::{
 };
 use crate::config::value::{duration, name};
 use crate::decide::plan::{Builder, Policy, RecreateOn};
+use crate::decide::snapshots::Method;
 
 /// The settings that apply to one compose service.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,8 +32,8 @@ pub struct EffectivePolicy {
     pub data: DataSharing,
     /// True if its new image takes no snapshot, and its failure takes no data back.
     pub is_exempt_from_snapshots: bool,
-    /// True if its stack has `snapshot: true`, so that all its data is copied as far as possible.
-    pub wants_all_data_copied: bool,
+    /// The way in which all its data is copied, as far as possible; `None` under a list or `false`.
+    pub copies_all_data: Option<Method>,
     /// The settings that the planner reads. A run fills in the fields that are not configured.
     pub planner: Policy,
 }
@@ -98,7 +99,7 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         approval: reader.optional("approval", Approval::parse).unwrap_or(base.approval),
         data: base.data,
         is_exempt_from_snapshots: base.is_exempt_from_snapshots,
-        wants_all_data_copied: base.wants_all_data_copied,
+        copies_all_data: base.copies_all_data,
         planner,
     }
 }

@@ -23,6 +23,7 @@ use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
 use crate::config::value::{ValueError, path};
 use crate::decide::plan::Builder;
+use crate::decide::snapshots::Method;
 use crate::decide::timing::schedule::Schedule;
 use crate::problem::Cause;
 
@@ -176,19 +177,20 @@ impl Service {
         policies.any(|policy| policy.update_order == UpdateOrder::StartFirst)
     }
 
-    /// Returns true if any of its stacks has `snapshot: true`.
-    pub(crate) fn wants_all_data_copied(&self) -> bool {
-        self.per_service.values().chain([&self.policy]).any(|policy| policy.wants_all_data_copied)
+    /// Returns true if any of its stacks is to have all its data copied in this way.
+    pub(crate) fn wants_all_data_copied(&self, method: Method) -> bool {
+        self.per_service.values().chain([&self.policy]).any(|it| it.copies_all_data == Some(method))
     }
 
     /// Returns true if that has an effect. A replica must not go back in time, and `start_first` must not stop.
-    pub(crate) fn snapshots_all_data(&self) -> bool {
-        self.wants_all_data_copied() && !self.has_peers() && !self.starts_first()
+    pub(crate) fn snapshots_all_data(&self, method: Method) -> bool {
+        self.wants_all_data_copied(method) && !self.has_peers() && !self.starts_first()
     }
 
-    /// Returns true if a new image may take a snapshot.
-    pub(crate) fn takes_snapshots(&self) -> bool {
-        !self.snapshot.data.is_empty() || self.snapshots_all_data()
+    /// Returns true if a new image may take a snapshot in this way.
+    pub(crate) fn takes_snapshots(&self, method: Method) -> bool {
+        method == Method::Stopped && !self.snapshot.data.is_empty()
+            || self.snapshots_all_data(method)
     }
 
     /// Returns true if it has peers or a lease, as one member of a fleet.
@@ -338,8 +340,9 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     // Go on with the default after a bad schedule, so that other errors are reported too.
     let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
     let wanted_data = snapshot::Wanted::read(reader);
-    let wants_all_data_copied = wanted_data.as_ref().is_some_and(snapshot::Wanted::is_all);
-    let base = EffectivePolicy { wants_all_data_copied, ..EffectivePolicy::default() };
+    let copies_all_data =
+        wanted_data.as_ref().map_or(Some(Method::Live), snapshot::Wanted::method_for_all);
+    let base = EffectivePolicy { copies_all_data, ..EffectivePolicy::default() };
     let policy = policy::read(reader, base);
     let (env_file, env_command) = read_env(reader, config_dir);
     check_placeholders(reader);

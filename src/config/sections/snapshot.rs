@@ -3,6 +3,7 @@
 use crate::config::json::Value;
 use crate::config::read::Reader;
 use crate::config::value::{ValueError, plain};
+use crate::decide::snapshots::Method;
 
 /// `snapshot` and its limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,8 +45,9 @@ impl Wanted {
         }
     }
 
-    pub(in crate::config) fn is_all(&self) -> bool {
-        matches!(self, Wanted::All)
+    /// The way in which it has all data copied, if it does.
+    pub(in crate::config) fn method_for_all(&self) -> Option<Method> {
+        matches!(self, Wanted::All).then_some(Method::Stopped)
     }
 
     pub(in crate::config) fn into_list(self) -> Vec<String> {

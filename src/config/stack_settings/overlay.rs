@@ -13,6 +13,7 @@ use crate::config::unknown_keys::join;
 use crate::config::value::{ValueError, name, window};
 use crate::config::{EffectivePolicy, HttpUrl, Service};
 use crate::decide;
+use crate::decide::snapshots::Method;
 
 /// The longest time that a commit may set.
 const TIME_MAX: Duration = Duration::from_secs(3600);
@@ -38,14 +39,19 @@ impl Service {
         for name in other.per_service.keys() {
             self.per_service.entry(name.clone()).or_insert_with(|| self.policy.clone());
         }
-        self.policy.approval = self.policy.approval.max(other.policy.approval);
-        self.policy.wants_all_data_copied |= other.policy.wants_all_data_copied;
+        let keep = |policy: &mut EffectivePolicy, other: &EffectivePolicy| {
+            policy.approval = policy.approval.max(other.approval);
+            // Only what somebody has written is a guard.
+            if other.copies_all_data == Some(Method::Stopped) {
+                policy.copies_all_data = other.copies_all_data;
+            }
+        };
+        keep(&mut self.policy, &other.policy);
         for (name, policy) in &mut self.per_service {
             let other_policy = other.for_compose_service(name);
-            policy.approval = policy.approval.max(other_policy.approval);
-            policy.wants_all_data_copied |= other_policy.wants_all_data_copied;
+            keep(policy, &other_policy);
             policy.is_exempt_from_snapshots &=
-                other_policy.is_exempt_from_snapshots || !other.takes_snapshots();
+                other_policy.is_exempt_from_snapshots || !other.takes_snapshots(Method::Stopped);
         }
     }
 }
@@ -96,11 +102,11 @@ pub(super) fn read(
 fn set_snapshot(service: &mut Service, wanted: Wanted, only_for: Option<&BTreeSet<String>>) {
     for (name, policy) in &mut service.per_service {
         if only_for.is_none_or(|own| own.contains(name)) {
-            policy.wants_all_data_copied = wanted.is_all();
+            policy.copies_all_data = wanted.method_for_all();
         }
     }
     if only_for.is_none() {
-        service.policy.wants_all_data_copied = wanted.is_all();
+        service.policy.copies_all_data = wanted.method_for_all();
     }
     let data = wanted.into_list();
     service.snapshot.data.retain(|entry| only_for.is_some() && !data.contains(entry));

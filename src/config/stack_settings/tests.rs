@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::config::fields::FIELDS;
 use crate::config::{Heal, parse};
+use crate::decide::snapshots::Method;
 use crate::decide::timing::window::{Opening, opening};
 
 fn service(defaults: &Value, mut entry: Value) -> Service {
@@ -121,7 +122,7 @@ fn true_copies_all_data_unless_a_list_takes_its_place() {
         let [defaults, entry, stack] = [0, 1, 2].map(|at| json!({ "snapshot": values[at] }));
         let both = service(&defaults, entry).with_settings(&[block(stack)]);
         assert_eq!(
-            (both.snapshot.data.join(" "), both.snapshots_all_data()),
+            (both.snapshot.data.join(" "), both.snapshots_all_data(Method::Stopped)),
             (list.into(), is_all),
             "{values}"
         );
@@ -136,9 +137,8 @@ fn a_stack_has_true_for_itself_and_cannot_drop_it_for_its_own_change() {
     let mut latest = host.clone();
     latest.keep_guards_of(&released);
     for service in [released, latest] {
-        let wants =
-            ["db", "web"].map(|name| service.for_compose_service(name).wants_all_data_copied);
-        assert_eq!(wants, [true, false]);
+        let wants = ["db", "web"].map(|name| service.for_compose_service(name).copies_all_data);
+        assert_eq!(wants, [Some(Method::Stopped), Some(Method::Live)]);
     }
 }
 

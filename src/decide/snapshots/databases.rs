@@ -29,6 +29,8 @@ const KINDS: [&str; 24] = [
     "sql",
     "valkey",
 ];
+/// Those among them that mostly hold caches and queues.
+const CACHES: [&str; 2] = ["redis", "valkey"];
 /// Words that only look like one.
 const OTHERS: [&str; 7] = ["adb", "anidb", "igdb", "imdb", "omdb", "tmdb", "tvdb"];
 /// The ports of SQL Server, Oracle, MySQL, PostgreSQL, Redis, PgBouncer, CockroachDB and MongoDB.
@@ -87,8 +89,30 @@ pub(crate) fn is_database(name: &str) -> bool {
 
 /// Returns true if the name of a compose service or of its `image` speaks of a database.
 pub(crate) fn is_server(compose_service: &str, image: &str) -> bool {
-    let image = image.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
-    image.is_some_and(is_database) || is_database(compose_service)
+    is_database(last_name(image)) || is_database(compose_service)
+}
+
+/// Returns true for Redis or Valkey itself, by its `image` or the `program` that it runs, and not for a
+/// tool beside one.
+pub(crate) fn is_cache(image: &str, program: &str) -> bool {
+    let is_server = |name: &str, editions: &[&str]| {
+        let mut rests = CACHES.iter().filter_map(|cache| last_name(name).strip_prefix(cache));
+        rests.any(|rest| editions.contains(&rest))
+    };
+    is_server(image, &["", "-server", "-stack", "-stack-server", "-bundle"])
+        || is_server(program, &["-server"])
+}
+
+/// Returns true if a variable has the address of a Redis or Valkey, by its name, scheme or port.
+pub(crate) fn names_cache(name: &str, value: &str) -> bool {
+    let (name, scheme) = (name.to_lowercase(), value.split_once("://").map(|(scheme, _)| scheme));
+    let is_cache = |word: &str| CACHES.iter().any(|cache| word.starts_with(cache));
+    words(&name).chain(scheme).any(is_cache) || value.ends_with(":6379")
+}
+
+/// The name of an image or a program, without its path, tag and digest.
+fn last_name(path: &str) -> &str {
+    path.rsplit('/').next().and_then(|it| it.split([':', '@']).next()).unwrap_or_default()
 }
 
 /// Lists the databases that a variable names. A host that `is_known` as one needs no other sign.
@@ -196,7 +220,25 @@ fn parse(address: &str) -> Option<(Host, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Host, hosts};
+    use super::{Host, hosts, is_cache, names_cache};
+
+    #[test]
+    fn redis_and_valkey_are_known_but_not_the_tools_beside_them() {
+        for (image, program, expected) in [
+            ("redis:7-alpine", "", true),
+            ("r:5000/valkey/valkey@sha256:0", "", true),
+            ("redis/redis-stack-server", "", true),
+            ("own/queue:1", "/usr/bin/valkey-server", true),
+            ("redis/redisinsight", "", false),
+            ("redis_exporter", "redis-cli", false),
+            ("postgres:redis", "", false),
+        ] {
+            assert_eq!(is_cache(image, program), expected, "{image}");
+        }
+        let variables = ["REDIS_HOST=a", "BROKER=rediss://a/0", "CACHE=a:6379", "DB_HOST=a"];
+        let found = variables.map(|it| it.split_once('=').is_some_and(|(a, b)| names_cache(a, b)));
+        assert_eq!(found, [true, true, true, false]);
+    }
 
     #[test]
     fn a_database_is_known_by_the_variable_the_form_the_port_or_its_container() {

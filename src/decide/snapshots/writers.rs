@@ -113,6 +113,9 @@ impl Proof {
     }
 }
 
+/// The name among [`Silences`] for an old version that must send no packet at all.
+pub(crate) const NO_PACKET: &str = "(no packet)";
+
 /// Members, each with the name of a container that is no writer only as long as the two do not talk, or
 /// with that of a [`Proof`] which has to last.
 pub(crate) type Silences = BTreeSet<(ServiceKey, String)>;
@@ -194,6 +197,10 @@ pub(crate) enum Stays {
     /// This compose service has failed only by a port.
     Served(ServiceKey),
     Writer(Writer),
+    /// It has all files of its live snapshot as they were, and further ones.
+    OnlyAdditions,
+    /// It is as its live snapshot has it.
+    Untouched,
 }
 
 /// Something that would be out of step with some data if that went back.
@@ -226,6 +233,8 @@ impl fmt::Display for Stays {
                 write!(f, "{} lacks only a port, and may have served on another", key.service)
             }
             Stays::Writer(writer) => writer.fmt(f),
+            Stays::OnlyAdditions => f.write_str("files were only added"),
+            Stays::Untouched => f.write_str("nothing has changed it"),
         }
     }
 }

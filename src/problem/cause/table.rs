@@ -349,6 +349,10 @@ causes! {
         SnapshotImpossible = "snapshot_impossible", SnapshotTooLarge = "snapshot_too_large" in Blocked: "Remove the named obstacle, raise the limit, or list less data.";
         /// The copy failed, or a container started during it. The old containers run again.
         SnapshotFailed = "snapshot_failed" in Blocked: "Remove the cause that `cp` names; a later run tries again.";
+        /// A change has gone on without a [live snapshot](rules/snapshots.md#the-live-snapshot) of some of its data.
+        SnapshotSkipped = "snapshot_skipped" in Rollback: "Nothing is needed. A list under `snapshot` stops the stack for a copy, and `false` takes none.";
+        /// A rollback has brought the old version back on data that the failed one may have written.
+        DataStays = "data_stays" in Rollback: "Check the data. If there is a snapshot, the message has the command that restores it.";
         /// The data cannot go back: a foreign container can write it, a copy is gone, or the disk fails. Once a restore has begun, no container is created.
         RestoreFailed = "restore_failed" in Rollback: "Remove that cause. `renew discard NAME` gives up a copy that is gone.";
         /// The release has no [snapshot](snapshots.md), or its copy was deleted.

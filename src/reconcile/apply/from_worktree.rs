@@ -360,10 +360,13 @@ fn up_by_hand(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
 }
 
 /// Runs compose with `--no-deps`. One call creates and starts the containers, unless a `pre_start`
-/// hook or a network that was joined by hand has to come before the start.
+/// hook, a network that was joined by hand or a snapshot has to come before the start.
 fn up_alone(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
     let compose = work.apply.clients.compose()?;
-    if !work.has_pre_start(up.services) && extra_networks::owed(work, up.services).is_empty() {
+    if !work.has_pre_start(up.services)
+        && extra_networks::owed(work, up.services).is_empty()
+        && work.before_start(up.services).is_none()
+    {
         return compose.up(up);
     }
     let created = compose.create_alone(up)?;
@@ -376,6 +379,9 @@ fn up_alone(work: &StackWork<'_>, up: &Up<'_>) -> Result<Done, Problem> {
 /// `wave` to start.
 fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Done, Problem> {
     extra_networks::join(work, up.services)?;
+    if let Some(prepare) = work.before_start(up.services) {
+        prepare();
+    }
     if work.has_pre_start(up.services) {
         return Ok(created);
     }

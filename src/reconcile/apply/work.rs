@@ -10,6 +10,7 @@ use super::launch::Launcher;
 use crate::clients::Clients;
 use crate::config::Service;
 use crate::config::value::choice::UpdateOrder;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
 use crate::decide::waves::{Condition, Dependencies};
 use crate::docker::compose::Scope;
@@ -57,6 +58,15 @@ pub struct Apply<'a> {
     pub extra_networks: &'a [ExtraNetwork],
     /// Asks `health.local_url`.
     pub gate: QuorumGate<'a>,
+    pub before_start: Option<BeforeStart<'a>>,
+}
+
+/// Work that has to be done when the old containers of some compose services have stopped, and before
+/// their new ones start.
+pub struct BeforeStart<'a> {
+    pub of: Keys,
+    /// It gets the compose services that are about to start.
+    pub work: &'a dyn Fn(&Keys),
 }
 
 impl Apply<'_> {
@@ -134,6 +144,13 @@ impl StackWork<'_> {
     pub fn has_pre_start(&self, names: &[&str]) -> bool {
         let mut declared = names.iter().filter_map(|name| self.stack.model().service(name));
         declared.any(|service| !hooks::pre_start(service).is_empty())
+    }
+
+    /// Returns the work that has to come before the start of these compose services, if there is any.
+    pub fn before_start(&self, names: &[&str]) -> Option<impl FnOnce()> {
+        let starting = Keys::from_iter(names.iter().map(|name| self.key(name)));
+        let due = self.apply.before_start.as_ref().filter(|it| !it.of.is_disjoint(&starting))?;
+        Some(move || (due.work)(&starting))
     }
 
     /// Returns true if `dependent` depends on `dependency` with this condition.

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use crate::clients::Clients;
 use crate::config::{Config, Service};
 use crate::decide::plan::Changes;
+use crate::decide::snapshots::Method;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -183,10 +184,13 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
     });
     let exposures = exposures(cx, service, &stacks.list).iter().map(Exposure::warning).collect();
     let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
-    let scanner =
-        DataScanner { cx, service, stacks: &stacks, desired: &desired, probe: Probe::Everywhere };
+    let (method, probe) = match service.takes_snapshots(Method::Stopped) {
+        true => (Method::Stopped, Probe::Everywhere),
+        false => (Method::Live, Probe::InDoubt),
+    };
+    let scanner = DataScanner { cx, service, stacks: &stacks, desired: &desired, method, probe };
     let snapshot_obstacles = scanner.lasting_obstacles();
-    let has_cover = service.takes_snapshots() && snapshot_obstacles.is_empty();
+    let has_cover = service.takes_snapshots(method) && snapshot_obstacles.is_empty();
     // An obstacle that may be temporary is left for `renew plan` to report.
     let covers = has_cover.then(|| cover::of(&scanner).ok()).flatten().unwrap_or_default();
     // An engine that does not answer is reported by another check of `renew doctor`.

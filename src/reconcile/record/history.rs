@@ -147,9 +147,10 @@ fn warnings_of(report: &ServiceReport, causes: &[Cause]) -> Vec<String> {
 }
 
 /// The causes of the warnings that join the notice of a change or a rollback.
-fn of_change() -> [Cause; 6] {
-    [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED, FILE_SET_BACK]
-        .map(|it| it.cause())
+fn of_change() -> Vec<Cause> {
+    let others =
+        [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED, FILE_SET_BACK];
+    [&[Cause::SnapshotSkipped, Cause::DataStays][..], &others.map(|it| it.cause())].concat()
 }
 
 /// Returns true if containers fail although they match git, as when `db` begins to crash a week

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use chrono::{DateTime, Utc};
 
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::settings::Block;
 use crate::decide::snapshots::DataTies;
@@ -18,6 +19,7 @@ use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::observe::engine_outage::OutageWatch;
 use crate::reconcile::preflight::Blocked;
+use crate::reconcile::snapshots::live_copy::LiveCopy;
 use crate::reconcile::verify::subject::InitialState;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::source::unmoved::Unmoved;
@@ -59,6 +61,8 @@ pub struct Applied {
     /// The compose services that had to stop because of a tracked file that they write.
     pub stopped_writers: BTreeSet<ServiceKey>,
     pub stopped_for_data: Option<DataStop>,
+    /// The live snapshots that wait for the start of a new image.
+    pub pending_snapshots: Vec<PendingSnapshot>,
     /// The reason why the data of a failed change is not restored from its snapshot.
     pub data_stays: Option<Stays>,
     /// The files of the working tree that still differ from the commit after this run has updated
@@ -108,6 +112,17 @@ pub struct SiteResult {
     pub hint: Option<String>,
     /// Its logins before the change, and those that the change gives it.
     pub logins: Vec<Login>,
+}
+
+/// The live snapshot of some data, before its last part.
+pub struct PendingSnapshot {
+    pub copy: LiveCopy,
+    /// The owners and clients of the data.
+    pub members: Keys,
+    /// Those that get a new image. The first of their starts waits for the copy.
+    pub new_images: Keys,
+    /// Those whose containers the run replaces or removes.
+    pub going: Keys,
 }
 
 /// The stop for a snapshot or a restore.

@@ -33,6 +33,7 @@ pub mod evidence;
 pub mod extra_networks;
 pub mod files;
 pub mod host_files;
+pub mod live_snapshot;
 pub mod ordered;
 pub mod overlap;
 pub mod restarts;
@@ -41,6 +42,7 @@ pub mod snapshot;
 mod tags;
 pub mod todo;
 
+use std::cell::RefCell;
 use std::thread;
 
 use super::admit::{blocked, lease, succession, writers};
@@ -51,12 +53,13 @@ use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::sites;
 use super::snapshots::snapshot_need;
+use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
 use crate::docker::engine::Container;
 use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks::ChangeKind;
 use crate::reconcile::apply::outgoing::restore_names;
-use crate::reconcile::apply::{Apply, Remaining, Tree};
+use crate::reconcile::apply::{Apply, BeforeStart, Remaining, Tree};
 use crate::reconcile::images::retain::{self, Retainers};
 use crate::reconcile::moved_data::{move_over, moves};
 use crate::reconcile::observe::engine_outage::OutageWatch;
@@ -69,6 +72,7 @@ use crate::reconcile::report::ServiceReport;
 use crate::reconcile::verify::subject::InitialState;
 use crate::state::Record;
 use crate::wait::Resumable;
+use live_snapshot::Finishing;
 use todo::Todo;
 
 /// Notes which sites answer before a change. This comes before the files move, since a proxy may
@@ -194,7 +198,7 @@ impl Applying {
         report: &mut ServiceReport,
     ) -> Resumable<()> {
         let postponed = if self.remaining.is_some() {
-            self.run_waves(scope, plan, applied)?
+            self.run_waves(scope, plan, record, applied, report)?
         } else {
             // A restart after a snapshot does not verify the changes of earlier runs.
             plan.observation.unverified.retain(|_| self.part != Part::Restart);
@@ -252,7 +256,7 @@ impl Applying {
             while_retaining(scope, record, &outgoing, |record| {
                 let removed = remove_networks(scope, plan, record, &self.todo, &mut report.notes);
                 self.give_up(plan, removed, |action| !action.makes());
-                self.run_waves(scope, plan, applied)
+                self.run_waves(scope, plan, record, applied, report)
             })?
         };
         // The waves are over. Note which actions they have left for a later run, and observe the
@@ -280,11 +284,18 @@ impl Applying {
         &mut self,
         scope: RunScope<'_>,
         plan: &Plan,
+        record: &mut LockedRecord<'_>,
         applied: &mut Applied,
+        report: &mut ServiceReport,
     ) -> Resumable<Vec<ServiceKey>> {
-        let Applied { verdicts, initial_state, .. } = applied;
+        let Applied { verdicts, initial_state, pending_snapshots: pending, .. } = applied;
+        let waiting = pending.iter().flat_map(|it| it.new_images.clone()).collect();
+        let finishing =
+            RefCell::new(Finishing { scope, plan, record, report, pending, unflushed: Vec::new() });
+        let finish_snapshots = |starting: &Keys| finishing.borrow_mut().before_start(starting);
         let Todo { actions, unmoved, .. } = &self.todo;
         let mut apply = applier(scope, plan, &self.todo, initial_state);
+        apply.before_start = Some(BeforeStart { of: waiting, work: &finish_snapshots });
         // The working tree matches the plan if all files have moved and no compose service is
         // planned from its release instead of git.
         if apply.tree == Tree::Mixed && unmoved.0.is_empty() && plan.target.fallback.is_none() {
@@ -295,7 +306,9 @@ impl Applying {
             apply.sequence = Sequence::Backward;
         }
         let remaining = self.remaining.get_or_insert_with(|| apply.begin(actions, verdicts));
-        apply.advance(remaining, actions, verdicts)
+        let advanced = apply.advance(remaining, actions, verdicts);
+        finishing.into_inner().end();
+        advanced
     }
 }
 
@@ -464,5 +477,6 @@ fn applier<'a>(
         orders: &todo.orders,
         extra_networks: &todo.extra_networks,
         gate: plan.gate(scope),
+        before_start: None,
     }
 }

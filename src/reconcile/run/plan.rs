@@ -22,7 +22,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
-use crate::decide::snapshots::DataTies;
+use crate::decide::snapshots::{DataTies, Method};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
@@ -74,8 +74,8 @@ pub struct Plan {
 /// What a run knows about its snapshot, the copy of users' data that is taken before a change. The
 /// *release* is the version that was last deployed and verified.
 pub struct SnapshotProspect {
-    /// True if this run takes a snapshot before it changes an image.
-    pub is_wanted: bool,
+    /// False if this run takes no snapshot, whatever the settings are.
+    pub is_possible: bool,
     /// The compose services that need no new snapshot, because an earlier run took one of their
     /// data and then began a change that is still unfinished. A new copy might hold migrated data.
     pub already_copied: Keys,
@@ -83,16 +83,29 @@ pub struct SnapshotProspect {
     pub is_first_start: bool,
     /// The compose services to which an earlier run has begun to give another image.
     pub begun_image_changes: BTreeSet<ServiceKey>,
-    /// The data that the setting `snapshot` lists and who uses it, or the problem in finding that
-    /// out.
-    pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
-    /// For each set of folders, the extent of its snapshot, or the problem that prevents it.
-    pub scans: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<DataScan, Problem>>>,
+    live: DataSurvey,
+    stopped: DataSurvey,
     /// The compose services that stop for the snapshot, once that is certain.
     pub stopping: Keys,
 }
 
+/// What a run has found out about the data that is copied in one way.
+#[derive(Default)]
+pub struct DataSurvey {
+    /// The data and who uses it, or the problem in finding that out.
+    pub data: OnceCell<Result<(Listed, DataTies), Problem>>,
+    /// For each set of folders, the extent of its snapshot, or the problem that prevents it.
+    pub scans: RefCell<BTreeMap<BTreeSet<PathBuf>, Result<DataScan, Problem>>>,
+}
+
 impl SnapshotProspect {
+    pub fn survey(&self, method: Method) -> &DataSurvey {
+        match method {
+            Method::Live => &self.live,
+            Method::Stopped => &self.stopped,
+        }
+    }
+
     /// Finds out from the record (the service's state file) what earlier runs have begun.
     fn new(scope: RunScope<'_>, record: &Record, observation: &Observation) -> Self {
         // The compose services with containers of an unfinished change. An *attempt* is the note
@@ -121,7 +134,7 @@ impl SnapshotProspect {
         // The mounts of renew's own stack are the data of all other stacks.
         let is_own = own::has_helper(scope.service)
             && own::key().is_some_and(|key| record.service(&key).is_some());
-        let is_wanted = scope.service.takes_snapshots() && !scope.is_inner() && !is_own;
+        let is_possible = !scope.is_inner() && !is_own;
         // Of the unverified compose services, keep those whose image differs from the release. The
         // observation's copy of the record shows what a killed run has created.
         let mut begun_image_changes = observation.unverified.clone();
@@ -129,14 +142,14 @@ impl SnapshotProspect {
             let [before, now] = [record, &observation.record].map(|it| it.service(key));
             before.map(|it| &it.image_id) != now.map(|it| &it.image_id)
         });
-        let (data, scans, stopping) = Default::default();
+        let (live, stopped, stopping) = Default::default();
         SnapshotProspect {
-            is_wanted,
+            is_possible,
             already_copied,
             is_first_start: !record.is_release(),
             begun_image_changes,
-            data,
-            scans,
+            live,
+            stopped,
             stopping,
         }
     }

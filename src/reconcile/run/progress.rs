@@ -10,6 +10,7 @@ use super::admit::running_hooks::HookWait;
 use super::admit::{Admission, Course};
 use super::applied::Applied;
 use super::change;
+use super::change::live_snapshot::CatchingUp;
 use super::change::snapshot::Snapshotting;
 use super::change::todo::Todo;
 use super::change::{Applying, early, evidence, ordered, restarts, restore};
@@ -59,8 +60,8 @@ pub enum Stage {
     AwaitTurn(Box<TurnWait>, Meanwhile, Box<Option<Progress>>),
     /// Checks the plan before any container stops, and waits for the locks that the change needs.
     Admit(Admission),
-    /// Waits for the snapshot.
-    Snapshot(Box<Snapshotting>),
+    /// Waits for the first part of the live snapshot, and then for that of stopped containers.
+    Snapshot(CatchingUp, Box<Snapshotting>),
     /// Waits for the containers of a wave (one level of `depends_on`), in the first of the
     /// remaining phases.
     Apply(VecDeque<Applying>),
@@ -98,7 +99,10 @@ impl Progress {
             }
             // Before a step that may take long, publish which compose services get another version,
             // as opposed to being healed.
-            Stage::AwaitHooks(_) | Stage::Build(..) | Stage::AwaitTurn(..) | Stage::Snapshot(_)
+            Stage::AwaitHooks(_)
+            | Stage::Build(..)
+            | Stage::AwaitTurn(..)
+            | Stage::Snapshot(..)
                 if !scope.is_inner() =>
             {
                 let memory = LazyCell::new(|| record.memory());
@@ -156,7 +160,7 @@ impl Progress {
                 Stage::CleanUp(Ok(Outcome::Failed))
             }
             // The clean-up still runs, and gets the problem in place of a result.
-            Stage::Admit(_) | Stage::Snapshot(_) | Stage::RollBack(..) | Stage::Record(_) => {
+            Stage::Admit(_) | Stage::Snapshot(..) | Stage::RollBack(..) | Stage::Record(_) => {
                 Stage::CleanUp(Err(problem))
             }
         };
@@ -220,7 +224,7 @@ impl Stage {
             Course::Ahead => {
                 // If a `renew rollback` without data is pending, store that it has begun.
                 restore::without_data(scope, plan, record, &mut report.notes)?;
-                return Ok(Stage::Snapshot(Box::default()));
+                return Ok(Stage::Snapshot(CatchingUp::default(), Box::default()));
             }
             Course::PullAgain(pulling) => return Ok(Stage::Pull(VecDeque::new(), pulling)),
             Course::Restore(it) => restore::with_data(*it, scope, plan, record, applied, report)?,

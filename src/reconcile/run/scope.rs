@@ -32,9 +32,9 @@ pub struct RunScope<'a> {
     pub lock: Option<&'a ServiceLock>,
     /// The kind of run.
     pub kind: RunKind,
-    /// The network traffic that the run and its inner runs have seen since a snapshot of data. It
+    /// The network traffic that the run and its inner runs have seen since each snapshot of data. It
     /// decides whether that may still be restored. A preview takes no snapshot, and has none.
-    pub traffic: Option<&'a RefCell<Traffic>>,
+    pub traffic: Option<&'a RefCell<Vec<Traffic>>>,
     /// How the compose services compare with git, as this run or one of its inner runs has last
     /// found. It is stored when the run ends.
     pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,

@@ -3,9 +3,11 @@
 //!
 //! `snapshot_need` plans a snapshot, and `forecast` describes it for `renew plan`. After a failure,
 //! `data_rollback` decides whether it may be restored, with facts from `since_snapshot`.
-//! `data_record` keeps the list of snapshots in the service's state file up to date.
+//! `data_record` keeps the list of snapshots in the service's state file up to date, and `data_report`
+//! says what became of the data.
 
 pub mod data_record;
+pub mod data_report;
 pub mod data_rollback;
 pub mod forecast;
 pub mod since_snapshot;

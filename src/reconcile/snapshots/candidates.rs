@@ -1,6 +1,6 @@
 //! Finds all data that the compose services of a service can write. Changes nothing.
 //!
-//! `snapshot: true` takes its data from this list, and a plan uses it to name the data that a
+//! Without a list in `snapshot`, the data comes from here. A plan uses it to name the data that a
 //! snapshot misses. Not every writable mount is data: `/etc/localtime` and the docker socket are
 //! often mounted without `:ro`, and must never be restored.
 
@@ -9,6 +9,8 @@ use std::path::Path;
 use super::places::Places;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
+use crate::decide::snapshots::databases::is_cache;
+use crate::docker::engine::Container;
 use crate::git::objects::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -53,9 +55,24 @@ const OF_HOST: [&str; 4] = ["/etc", "/usr", "/var/lib/docker", "/var/log"];
 /// # Errors
 /// Fails if the engine or git does not answer.
 pub fn find(cx: &Context<'_>, stacks: &[Stack]) -> Result<Places, Problem> {
+    let mut containers = Vec::new();
+    for stack in stacks {
+        containers.extend(cx.clients.engine()?.containers(stack.project())?);
+    }
+    among(cx, stacks, &containers)
+}
+
+/// Like [`find`], if the `containers` are known.
+///
+/// # Errors
+/// Fails if git does not answer.
+pub fn among(
+    cx: &Context<'_>,
+    stacks: &[Stack],
+    containers: &[Container],
+) -> Result<Places, Problem> {
     let mut places = Places::new();
     for model in stacks.iter().map(Stack::model) {
-        let containers = cx.clients.engine()?.containers(model.project())?;
         for (name, declared) in model.services() {
             let key = ServiceKey::new(model.project(), name);
             // Only a container shows the volumes of its image, and those from `volumes_from`.
@@ -89,6 +106,20 @@ pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem
         }
     });
     Ok(places)
+}
+
+/// The compose services of the `stacks` that are a Redis or a Valkey.
+pub fn caches(stacks: &[Stack]) -> Keys {
+    let mut found = Keys::new();
+    for model in stacks.iter().map(Stack::model) {
+        for (name, declared) in model.services() {
+            let program = declared["entrypoint"][0].as_str().or(declared["command"][0].as_str());
+            if is_cache(&model.image(name, declared), program.unwrap_or_default()) {
+                found.insert(ServiceKey::new(model.project(), name));
+            }
+        }
+    }
+    found
 }
 
 /// The reason why renew does not copy some data unasked, whatever its size and its disk.

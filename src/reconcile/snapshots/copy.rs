@@ -48,7 +48,30 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         is_spare: false,
         left_out: [].into(),
         is_partial: false,
+        is_live: false,
+        old_versions: [].into(),
     }
+}
+
+/// The time limit for copying so many `bytes`.
+pub fn deadline(bytes: u64) -> Duration {
+    DEADLINE_MIN + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN)
+}
+
+/// Makes the empty folder of a snapshot.
+///
+/// # Errors
+/// Fails if it cannot be made, or could not be exchanged with the data.
+pub(super) fn make_folder(snapshot: &DataCopy) -> Result<(), Problem> {
+    folders::make_place_for(&snapshot.path)
+        .and_then(|()| folders::inherit_nocow(&snapshot.place, &snapshot.path))
+        .map_err(|cause| {
+            let mut problem = failed(format!("{}: {cause}", snapshot.of));
+            if cause.kind() == io::ErrorKind::Unsupported {
+                MOVE_OR_LEAVE_OUT.clone_into(&mut problem.resolution);
+            }
+            problem
+        })
 }
 
 /// A snapshot in progress, with one entry in `copies` for each volume or folder.
@@ -71,7 +94,7 @@ enum Step {
 
 impl Step {
     fn job(self, snapshot: &DataCopy) -> Job {
-        let deadline = DEADLINE_MIN + Duration::from_secs(snapshot.bytes / BYTES_PER_SECOND_MIN);
+        let deadline = deadline(snapshot.bytes);
         match self {
             Step::Fill => folders::copy_job(&snapshot.place, &snapshot.path, deadline),
             Step::Flush => folders::flush_job(&snapshot.path, deadline),
@@ -85,17 +108,7 @@ impl Copying {
     /// # Errors
     /// Fails if a folder cannot be made, or could not be exchanged with the data.
     pub fn prepare(copies: Vec<DataCopy>, running_file: &Path) -> Result<Copying, Problem> {
-        for snapshot in &copies {
-            folders::make_place_for(&snapshot.path)
-                .and_then(|()| folders::inherit_nocow(&snapshot.place, &snapshot.path))
-                .map_err(|cause| {
-                    let mut problem = failed(format!("{}: {cause}", snapshot.of));
-                    if cause.kind() == io::ErrorKind::Unsupported {
-                        MOVE_OR_LEAVE_OUT.clone_into(&mut problem.resolution);
-                    }
-                    problem
-                })?;
-        }
+        copies.iter().try_for_each(make_folder)?;
         let of_all = |step| (0..copies.len()).map(move |number| (step, number));
         let steps = of_all(Step::Fill).chain(of_all(Step::Flush)).collect();
         Ok(Copying {
@@ -185,7 +198,8 @@ impl Copying {
     }
 }
 
-fn failed(why: impl std::fmt::Display) -> Problem {
+/// The problem of a snapshot that was begun, and cannot be finished.
+pub fn failed(why: impl std::fmt::Display) -> Problem {
     let resolution = "remove that cause, which may be a full disk; a later run tries again";
     Problem::engine(Cause::SnapshotFailed, format!("the snapshot failed: {why}"), resolution)
 }

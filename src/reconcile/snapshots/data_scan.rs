@@ -2,8 +2,8 @@
 //! stops, so that an obstacle such as a full disk causes no downtime. Changes nothing that lasts.
 //!
 //! With a list such as `snapshot: ["db"]`, an obstacle to that data blocks the change. With
-//! `snapshot: true`, renew finds the writable mounts itself, and leaves out those that have an
-//! obstacle or do not fit.
+//! `snapshot: true`, and for a live snapshot, renew finds the writable mounts itself, and leaves out
+//! those that have an obstacle or do not fit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,11 +11,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::obstacles::{LEAVE_OUT, Obstacles, Probe, check_users, denied};
+use super::quota::Quota;
 use super::users::Users;
 use super::{candidates, impossible, places, why_impossible};
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
+use crate::decide::snapshots::Method;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -31,7 +33,7 @@ use crate::text::size::bytes;
 
 /// The most files of a folder that `snapshot: true` takes. Counting a media library would hold up
 /// each plan.
-const FILES_MAX: usize = 50_000;
+pub(super) const FILES_MAX: usize = 50_000;
 
 /// The data that `snapshot` asks for, by its folders. A folder within another is copied with that
 /// one.
@@ -110,6 +112,7 @@ pub struct DataScanner<'a> {
     /// The stacks as git declares them.
     pub stacks: &'a Stacks,
     pub desired: &'a Desired,
+    pub method: Method,
     pub probe: Probe,
 }
 
@@ -123,12 +126,27 @@ impl DataScanner<'_> {
         for (data, declaring) in places::find(self.service, &self.stacks.list, self.cx.git)? {
             all.push(Wanted { data, declaring, origin: Origin::Named });
         }
-        if self.service.snapshots_all_data() {
-            let wants = |key: &ServiceKey| {
-                self.service.for_compose_service(&key.service).wants_all_data_copied
-            };
-            all.extend(self.candidates()?.into_iter().filter(|it| it.declaring.iter().any(wants)));
+        if self.service.snapshots_all_data(self.method) {
+            // Of two stacks with the same data, the one that has written `snapshot` decides.
+            let method_of =
+                |key: &ServiceKey| self.service.for_compose_service(&key.service).copies_all_data;
+            let wants = |it: &Wanted| it.declaring.iter().filter_map(method_of).max();
+            all.extend(self.candidates()?.into_iter().filter(|it| wants(it) == Some(self.method)));
         }
+        let mut listed = self.by_folder(all)?;
+        listed.retain(|_, it| self.method == Method::Stopped || it.origin != Origin::Named);
+        Ok(listed)
+    }
+
+    /// Finds all data that the stacks can write, whatever `snapshot` says.
+    ///
+    /// # Errors
+    /// Fails if the engine or git does not answer.
+    pub fn all(&self) -> Result<Listed, Problem> {
+        self.by_folder(self.candidates()?)
+    }
+
+    fn by_folder(&self, all: Vec<Wanted>) -> Result<Listed, Problem> {
         let mut by_folder = Vec::new();
         for wanted in all {
             by_folder.push((places::folder_of(self.cx.clients.engine()?, &wanted.data)?, wanted));
@@ -209,7 +227,8 @@ impl DataScanner<'_> {
         scan.in_the_way = self.check_space(&scan.parts, existing_snapshots)?;
         // Without a usable `cp` and `sync` nothing can be copied, which is an error only for
         // required data.
-        if scan.parts.len() + optional.len() > 0
+        if self.method == Method::Stopped
+            && scan.parts.len() + optional.len() > 0
             && let Err(problem) = self.obstacles().try_programs()
         {
             if !scan.parts.is_empty() {
@@ -308,6 +327,11 @@ impl DataScanner<'_> {
         }
         let mut in_the_way = BTreeSet::new();
         for (disk, (folder, needed)) in by_disk {
+            if self.method == Method::Live {
+                let on_disk = parts.iter().filter(|part| part.disk == disk);
+                self.check_quota(folder, on_disk.map(|part| part.bytes).sum())?;
+                continue;
+            }
             let (free, floor) =
                 (free_bytes(folder).unwrap_or(u64::MAX), self.cx.config.disk_floor_bytes);
             let lacking = needed.saturating_add(floor).saturating_sub(free);
@@ -332,6 +356,19 @@ impl DataScanner<'_> {
             }
         }
         Ok(in_the_way)
+    }
+
+    /// Checks that a live snapshot of so many bytes fits on the disk of a `folder`. Reflinks count in
+    /// full, since they take their space as the data changes.
+    fn check_quota(&self, folder: &Path, needed: u64) -> Result<(), Problem> {
+        let name = self.service.name.as_str();
+        let room = Quota::of(self.cx, name, &self.cx.state.record(name)?, folder).room();
+        if needed <= room {
+            return Ok(());
+        }
+        let [needed, room] = [needed, room].map(bytes);
+        let message = format!("the snapshot needs {needed}, and its disk can spare {room}");
+        Err(Problem::engine(Cause::DiskLow, message, "free space there"))
     }
 }
 

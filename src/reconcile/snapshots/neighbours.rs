@@ -96,6 +96,13 @@ impl<'a> Neighbourhood<'a> {
         Ok(found)
     }
 
+    /// Returns true if an old version that has run on after the snapshot is seen to have served nobody.
+    pub fn is_silent(&self, container: &Container) -> Result<bool, Problem> {
+        let seen = self.inspect(container)?;
+        Ok(seen
+            .is_some_and(|it| self.traffic.is_silent(&it) && folders_with_sockets(&it).is_empty()))
+    }
+
     /// The contact between a `watched` container and the network namespace of a `provider`.
     fn contact(
         &self,

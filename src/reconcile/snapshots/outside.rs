@@ -2,21 +2,22 @@
 //! elsewhere, or another service that mounts the data. Changes nothing.
 //!
 //! Suppose that `web` keeps its uploads in a volume and has `DB_HOST=shared`. Restoring only the
-//! uploads would put them out of step with that database. With such a *tie*, a snapshot that
-//! `snapshot: true` has taken is not restored automatically. The search covers one *group*: the
+//! uploads would put them out of step with that database. With such a *tie*, a snapshot whose
+//! data renew has chosen is not restored automatically. The search covers one *group*: the
 //! data that is copied at one moment, with the compose services that use it, its *members*.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::candidates::caches;
 use super::data_scan::Listed;
 use super::members::Members;
 use super::users::Users;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::databases::{Host, is_database, is_server};
+use crate::decide::snapshots::databases::{Host, is_cache, is_database, is_server};
 use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{DataGroup, DataTies, databases};
+use crate::decide::snapshots::{DataGroup, DataTies, Method, databases};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
 use crate::reconcile::observe::listeners::without_var;
@@ -32,6 +33,8 @@ pub struct Outside<'a> {
     pub listed: &'a Listed,
     pub ties: &'a DataTies,
     pub group: &'a DataGroup,
+    /// A live snapshot takes no account of Redis and Valkey.
+    pub method: Method,
 }
 
 impl Outside<'_> {
@@ -69,6 +72,9 @@ impl Outside<'_> {
         for key in callers {
             let database_names = self.databases_beside(&key, &others)?;
             for (variable, value) in self.variables(&key)? {
+                if self.method == Method::Live && databases::names_cache(&variable, &value) {
+                    continue;
+                }
                 let hosts =
                     databases::hosts(&variable, &value, |host| database_names.contains(host));
                 if hosts.iter().any(|host| self.is_outside(&key, host)) {
@@ -106,6 +112,7 @@ impl Outside<'_> {
         let mut names = Vec::new();
         for other in others {
             if is_server(&other.compose_service, &other.image_ref)
+                && !(self.method == Method::Live && is_cache(&other.image_ref, ""))
                 && other.networks.iter().any(|network| own().any(|it| it.name == network.name))
                 && let Some(seen) = self.all_members.engine.inspect(&other.id)?
             {
@@ -136,10 +143,12 @@ impl Outside<'_> {
     }
 
     /// Returns true if a restore cannot put a compose service out of step: it is a member of the
-    /// group, or has no data.
+    /// group, has no data, or is a cache that does not count.
     fn keeps_in_step(&self, key: &ServiceKey) -> bool {
         let mut containers = self.all_members.observation.containers_of(key);
-        self.group.members.contains(key) || containers.all(|it| written_by(it).is_empty())
+        self.group.members.contains(key)
+            || containers.all(|it| written_by(it).is_empty())
+            || self.method == Method::Live && caches(&self.all_members.stacks.list).contains(key)
     }
 
     /// Returns true if `host` is a name, an alias or an address of the compose service `key`.

@@ -6,6 +6,7 @@
 //! service. Runs do that before a snapshot, and `renew validate` does it to find misspelt entries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::impossible;
@@ -15,16 +16,22 @@ use crate::decide::plan::{MountSource, ServiceKey};
 use crate::docker::engine::Engine;
 use crate::git::Git;
 use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::stacks::model::Model;
 use crate::stacks::model::build::{BuildContext, Section};
 use crate::stacks::model::storage::data::Data;
+use crate::stacks::model::storage::mounts::writable;
 use crate::stacks::stack::Stack;
 use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
-use crate::state::DataRecord;
+use crate::state::{DataCopy, DataRecord};
+use crate::sys::disk::folders;
 use crate::sys::disk::fs::{real, text_or_empty};
 use crate::sys::disk::path::{is_yaml, normal};
+use crate::sys::sha256::sha256;
 use crate::text::suggest::nearest;
 
+/// The name of a folder of snapshots.
+const HOLDER: &str = ".renew-data";
 /// The most of a compose file that is searched.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -34,7 +41,28 @@ pub type Places = BTreeMap<Data, BTreeSet<ServiceKey>>;
 
 /// The folder beside some data that holds its snapshots.
 pub fn holder(place: &Path) -> PathBuf {
-    place.with_file_name(".renew-data")
+    place.with_file_name(HOLDER)
+}
+
+/// The path for a new `copy`. If its data lies in the working tree, where a build or a web server would
+/// see the copy too, that is beside the tree or else in the state directory. It stays beside the data
+/// if no exchange works from there.
+pub fn outside_tree(cx: &Context<'_>, stacks: &[Stack], copy: &DataCopy) -> PathBuf {
+    let (top, state) = (real(cx.git.top()), real(&cx.config.state_dir));
+    let Some(beside_data) = copy.place.parent().filter(|it| it.starts_with(&top)) else {
+        return copy.path.clone();
+    };
+    let written = Vec::from_iter(stacks.iter().flat_map(|stack| writable(stack.model())));
+    let found = top.parent().into_iter().chain([state.as_path()]).find(|folder| {
+        let holder = folder.join(HOLDER);
+        written.iter().chain([&top]).all(|it| !holder.starts_with(it))
+            && (folders::is_missing(&holder) || folders::is_own(&holder))
+            && folders::can_exchange_between(beside_data, folder)
+    });
+    // Several stacks have a folder of the same name.
+    let mut name = OsString::from(&sha256(copy.place.as_os_str().as_encoded_bytes())[..8]);
+    name.extend(["-".as_ref(), copy.path.file_name().unwrap_or_default()]);
+    found.map_or(copy.path.clone(), |folder| folder.join(HOLDER).join(name))
 }
 
 /// The folder of some data, without links. A volume that has none gets a relative path.
@@ -68,14 +96,17 @@ pub fn contexts_with_copies(
     }
     // Pair each build context with the snapshot folder of each path that is listed or has a
     // snapshot. Only the pairs in which the folder lies inside the context are kept.
-    let copied = record.listed().map(|copy| Data::Path(copy.place.clone()));
-    for data in find(service, stacks, git).unwrap_or_default().into_keys().chain(copied) {
+    let mut paths = Vec::from_iter(record.listed().filter_map(|it| Some(it.path.parent()?.into())));
+    for data in find(service, stacks, git).unwrap_or_default().into_keys() {
+        paths.extend(if let Data::Path(place) = data { Some(holder(&real(&place))) } else { None });
+    }
+    for path in paths {
         for context in sections
             .iter()
             .flat_map(|it| it.more_contexts().map(|(_, more)| more).chain([it.context()]))
         {
-            if let (BuildContext::Folder(context), Data::Path(place)) = (context, &data) {
-                found.insert((real(&context), holder(&real(place))));
+            if let BuildContext::Folder(context) = context {
+                found.insert((real(&context), PathBuf::clone(&path)));
             }
         }
     }

@@ -2,10 +2,11 @@
 //! and to their clients after a snapshot. If a change fails, this can show that nobody has used
 //! `db` meanwhile, so that a restore loses nothing. Makes no connection and changes nothing.
 //!
-//! An owner starts again after the snapshot, in a new network namespace. From then on its ARP table
-//! lists each address with which it has exchanged a packet. The kernel drops old entries, so a run
-//! polls that table throughout. The result is never stored: after a kill of renew there is a gap,
-//! and a table with a gap cannot show that two containers never talked.
+//! The ARP table of a container lists each address with which it has exchanged a packet. The kernel
+//! drops old entries, so a run polls that table throughout. The result is never stored: after a kill
+//! of renew there is a gap, and a table with a gap cannot show that two containers never talked. An
+//! owner that has run through a live snapshot also has entries from before it, which tell no age. They
+//! count as contacts, unless nothing has that address any more.
 //!
 //! The table is `/proc/PID/net/arp`. A missing entry also proves nothing after either of the two
 //! containers has restarted, for IPv6, or for an owner that takes UDP. renew cannot read the table
@@ -51,11 +52,15 @@ pub struct Traffic {
     /// True if another run has taken the snapshot, so that this run has missed part of the traffic.
     is_late: bool,
     tables: BTreeMap<ContainerId, Table>,
+    /// For each old version that has run on after the snapshot, the packets that it had sent before.
+    packets_sent: BTreeMap<ContainerId, u64>,
 }
 
 /// The peers of one container.
 struct Table {
     addresses: BTreeSet<IpAddr>,
+    /// Those that may be from before the snapshot.
+    earlier: BTreeSet<IpAddr>,
     /// The monotonic time at which it was last read.
     read_at: Duration,
     /// True if a peer may be missing from `addresses`.
@@ -71,6 +76,27 @@ impl Traffic {
     /// Like `of`, for a run that has not watched from the snapshot on.
     pub fn late(watched: Keys, since: DateTime<Utc>) -> Traffic {
         Traffic { is_late: true, ..Traffic::of(watched, since) }
+    }
+
+    /// Watches these compose services too.
+    pub fn watch(&mut self, keys: Keys) {
+        self.watched.extend(keys);
+    }
+
+    /// Notes how many packets a container has sent by the snapshot.
+    pub fn count_packets(&mut self, seen: &Inspected) {
+        let sent = peers::packets_sent(seen.id.as_str(), seen.pid);
+        self.packets_sent.extend(sent.map(|sent| (seen.id.clone(), sent)));
+    }
+
+    /// Returns true if a container has sent no packet since they were counted. It has then neither
+    /// answered nor called anybody over the network.
+    pub fn is_silent(&self, seen: &Inspected) -> bool {
+        self.packets_sent.get(&seen.id).is_some_and(|before| {
+            self.has_run_without_restart(seen)
+                && !takes_datagrams(seen)
+                && peers::packets_sent(seen.id.as_str(), seen.pid) == Some(*before)
+        })
     }
 
     /// Polls if the interval has passed. A poll that fails leaves a gap.
@@ -109,17 +135,15 @@ impl Traffic {
     fn read_table(&mut self, clients: &Clients<'_>, seen: &Inspected) {
         let Some(addresses) = peers::addresses(seen.id.as_str(), seen.pid) else { return };
         let now = clients.clock.monotonic();
-        // If the container is older than `GAP_MAX` at the first reading, entries may have expired.
+        // If the first reading comes `GAP_MAX` after the snapshot and the start, entries may have expired.
         let table = self.tables.entry(seen.id.clone()).or_insert_with(|| {
-            let age = seen.started_at.and_then(|at| (clients.clock.now() - at).to_std().ok());
-            let has_gap = age.is_none_or(|age| age > GAP_MAX);
-            Table { addresses: BTreeSet::new(), read_at: now, has_gap }
+            let unwatched = seen.started_at.map(|at| clients.clock.now() - at.max(self.since));
+            let has_gap = unwatched.and_then(|it| it.to_std().ok()).is_none_or(|it| it > GAP_MAX);
+            let has_run_through = seen.started_at < Some(self.since);
+            let earlier = if has_run_through { addresses.clone() } else { BTreeSet::new() };
+            Table { addresses: BTreeSet::new(), earlier, read_at: now, has_gap }
         });
-        // Only an answer leaves an entry in the table, and a UDP datagram needs none. So the table
-        // of a container that listens on UDP is never complete.
-        let open = listening(seen.id.as_str(), seen.pid).map(without_clients).unwrap_or_default();
-        let takes_datagrams = open.iter().any(|(_, protocol)| *protocol == Protocol::Udp);
-        table.has_gap |= takes_datagrams || now - table.read_at > GAP_MAX;
+        table.has_gap |= takes_datagrams(seen) || now - table.read_at > GAP_MAX;
         table.addresses.extend(addresses);
         table.addresses.extend(peers::connected_by_ipv6(seen.id.as_str(), seen.pid));
         table.read_at = now;
@@ -128,6 +152,9 @@ impl Traffic {
     /// The contact, up to the last poll, between a `watched` container and an `other` one that has
     /// these `addresses` in their common networks.
     pub fn contact(&self, watched: &Inspected, other: &Inspected, addresses: &[IpAddr]) -> Contact {
+        if self.is_silent(other) {
+            return Contact::Never;
+        }
         if !self.has_run_without_restart(other) {
             return Contact::Unknown;
         }
@@ -143,6 +170,11 @@ impl Traffic {
     /// The addresses with which a watched container was seen to talk.
     pub fn peers(&self, id: &ContainerId) -> impl Iterator<Item = IpAddr> {
         self.tables.get(id).into_iter().flat_map(|table| table.addresses.iter().copied())
+    }
+
+    /// Returns true if a watched container may have talked to a `peer` only before the snapshot.
+    pub fn is_earlier_peer(&self, id: &ContainerId, peer: &IpAddr) -> bool {
+        self.tables.get(id).is_some_and(|table| table.earlier.contains(peer))
     }
 
     /// Returns true if the table of a watched container has every IPv4 address that it has talked
@@ -173,6 +205,12 @@ pub fn keep_networks(earlier: Option<&Container>, container: &mut Container) {
 pub fn may_listen(container: &Inspected) -> bool {
     let open = listening(container.id.as_str(), container.pid);
     !container.has_succeeded() && open.is_none_or(|open| !without_clients(open).is_empty())
+}
+
+/// Returns true if a container listens on UDP. Only an answer leaves a trace, and a datagram needs none.
+fn takes_datagrams(container: &Inspected) -> bool {
+    let open = listening(container.id.as_str(), container.pid).map(without_clients);
+    open.unwrap_or_default().iter().any(|(_, protocol)| *protocol == Protocol::Udp)
 }
 
 /// Leaves out the UDP sockets on ephemeral ports, which a program opens for its own requests.

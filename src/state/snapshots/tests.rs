@@ -19,6 +19,8 @@ pub(crate) fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataC
         is_spare: false,
         left_out: [].into(),
         is_partial: false,
+        is_live: false,
+        old_versions: [].into(),
     }
 }
 

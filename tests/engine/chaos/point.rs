@@ -44,6 +44,8 @@ named! {
         Snapshot = "snapshot",
         /// Such a commit that writes to both and fails, so that both go back.
         Restore = "restore",
+        /// The failing commit of `Restore` without the setting, so that the copy is taken while `db` runs.
+        Live = "live",
     }
 }
 
@@ -160,14 +162,14 @@ impl Route {
         matches!(self, Route::Overlap | Route::Retreat)
     }
 
-    /// Whether `app` has data with a `snapshot` on this route.
+    /// Whether `app` has data with snapshots on this route.
     pub fn has_data(self) -> bool {
-        matches!(self, Route::Snapshot | Route::Restore)
+        matches!(self, Route::Snapshot | Route::Restore | Route::Live)
     }
 
     /// Whether the commit of this route fails.
     pub fn fails(self) -> bool {
-        matches!(self, Route::Rollback | Route::Retreat | Route::Restore)
+        matches!(self, Route::Rollback | Route::Retreat | Route::Restore | Route::Live)
     }
 }
 
@@ -289,12 +291,12 @@ impl Source {
     /// The moment of a power cut at each of its effects on this route. What is on the disk changes with
     /// a flush or a rename, and what has to be there with a request to the engine.
     fn cut_on(self, route: Route) -> Option<Moment> {
-        use Route::{Change, Restore, Rollback};
+        use Route::{Change, Live, Restore, Rollback};
         match (self, route) {
             (Source::Call(Call::Sync), Change)
             | (Source::Inside(Verb::Fetch | Verb::UpdateRef, Call::Rename), Change)
             | (Source::Inside(Verb::Checkout, Call::Write), Change)
-            | (Source::Call(Call::Rename), Rollback | Restore)
+            | (Source::Call(Call::Rename), Rollback | Restore | Live)
             | (Source::Call(Call::Exchange), Restore) => Some(Moment::Before),
             (Source::Engine, Change | Rollback) | (Source::Copy, Restore) => Some(Moment::After),
             _ => None,

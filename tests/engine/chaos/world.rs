@@ -130,7 +130,7 @@ impl World {
                   "compose_project_name": "SANDBOX-side" },
             ],
         });
-        if route.has_data() {
+        if route.has_data() && route != Route::Live {
             config["services"][0]["snapshot"] = json!(["vol", "./data"]);
             traps.wrap_copies();
         }
@@ -142,7 +142,7 @@ impl World {
             own_engine,
             disk,
             starts_first: route.starts_first(),
-            data: route.has_data().then(Data::default),
+            data: route.has_data().then(|| Data::on(route)),
             pushes: 0,
             tokens: 0,
             current: 0,
@@ -161,7 +161,8 @@ impl World {
         self.own_engine == needs_own_engine(route, victim)
             && self.disk.is_some() == (victim == Victim::Power)
             && self.starts_first == route.starts_first()
-            && self.data.is_some() == route.has_data()
+            && self.data.as_ref().map(|it| it.is_live)
+                == route.has_data().then_some(route == Route::Live)
     }
 
     /// Causes the drift of the point's route, injects its fault into the next run, and checks the recovery.
@@ -237,7 +238,7 @@ impl World {
                 self.push(Push::Good);
                 self.sandbox.author(&format!("push --force origin {before}:main"));
             }
-            Route::Rollback | Route::Retreat | Route::Restore => self.push(Push::Bad),
+            Route::Rollback | Route::Retreat | Route::Restore | Route::Live => self.push(Push::Bad),
             Route::Rotation => self.write_token(),
             Route::Heal => {
                 let [db, web] = ["db", "web"].map(|name| format!("{}-{name}-1", self.sandbox.id));

@@ -43,9 +43,14 @@ fn command(parts: &[&str]) -> Value {
 }
 
 fn host_with_snapshot_of(volume: &str) -> Option<Host> {
+    let host = host_without_setting()?;
+    host.sandbox.amend_config(|config| config["services"][0]["snapshot"] = json!([volume]));
+    Some(host)
+}
+
+fn host_without_setting() -> Option<Host> {
     let host = Host::open(Operator::Renew)?;
     host.sandbox.amend_config(|config| {
-        config["services"][0]["snapshot"] = json!([volume]);
         config["defaults"]["verify"] = json!({ "timeout": "2m", "soak": "1s" });
     });
     Some(host)
@@ -107,7 +112,7 @@ fn fail_twice_and_fix(host: &Host, notes: &Notes, stack: impl Fn(u8) -> Value, c
 
 #[test]
 fn sqlite_goes_back_with_an_application_that_migrates_at_its_start() {
-    let Some(host) = host_with_snapshot_of("web") else { return };
+    let Some(host) = host_without_setting() else { return };
     let notes = Notes::publish(&host, Store::Sqlite);
     host.sandbox.publish_program(Program::NotesOnSqlite, &["web:3", "web:4"]);
     let stack = |version| {
@@ -180,9 +185,8 @@ fn a_crashing_exporter_costs_a_shop_on_postgres_no_order() {
 
 #[test]
 fn postgres_goes_back_beside_a_cache_and_a_tunnel_that_no_file_ties_to_it() {
-    let Some(host) = host_with_snapshot_of("db") else { return };
+    let Some(host) = host_without_setting() else { return };
     let (sandbox, notes) = (&host.sandbox, Notes::publish(&host, Store::Postgres));
-    sandbox.amend_config(|config| config["services"][0]["snapshot"] = true.into());
     sandbox.publish_program(Program::NotesOnPostgres, &["web:3", "web:4"]);
     sandbox.publish("relay:1");
     sandbox.write("gates/route", "exec busybox nc -ll -p 80 -e busybox nc web 8080");

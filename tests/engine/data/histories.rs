@@ -1,5 +1,6 @@
 //! Random histories of pushes, commands and kills on a random stack, while a customer keeps a ledger.
-//! `make histories` runs more of them.
+//! `make histories` runs more of them. Only every fifth seed has settings for its data; the others go by
+//! the defaults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -9,6 +10,7 @@ use serde_json::{Value, json};
 use super::shop::{Rows, Shop, advice, db, migration, sick, till, with, worker};
 use crate::chaos::{Point, Traps};
 use crate::crossings::generator::{self, Breach, Checked, Stage};
+use crate::no_harm::comparison::eventually;
 use crate::support::{Output, Random, label, text};
 
 const STEPS: usize = 8;
@@ -71,6 +73,7 @@ struct History {
     random: Random,
     parts: BTreeSet<Part>,
     opening: Option<Opening>,
+    has_settings: bool,
     commits: Vec<Tags>,
     /// The rows that were out of the data after the last step.
     missing: Rows,
@@ -116,7 +119,7 @@ impl History {
         if !parts.contains(&Database) {
             parts.retain(|part| *part < Database);
         }
-        let settings = json!({
+        let mut settings = json!({
             "snapshot": if parts.contains(&Uploads) { vec!["./data", "./uploads"] } else { vec!["./data"] },
             "on_failure": random.of(&["auto", "auto", "auto", "keep"]),
             "heal": random.of(&["all", "crashed"]),
@@ -125,6 +128,13 @@ impl History {
             "drain": "0s",
             "env_file": "shop.env",
         });
+        let has_settings = seed.is_multiple_of(5);
+        if !has_settings {
+            parts.remove(&StartFirst);
+            for name in ["snapshot", "on_failure", "heal", "update_order", "drain"] {
+                settings[name] = Value::Null;
+            }
+        }
         let log = format!("SEED={seed}: {parts:?} {settings}\n");
         let shop = Shop::open(settings)?;
         shop.sandbox.write("shop.env", "");
@@ -142,6 +152,7 @@ impl History {
             random,
             parts,
             opening,
+            has_settings,
             commits,
             missing,
             discarded,
@@ -257,6 +268,33 @@ impl History {
                 "sync"
             }
         }
+    }
+
+    /// Stops the shop, empties its data, and unpacks a backup, while cron runs renew in between.
+    fn restore_by_hand(&mut self, kill: Option<Point>) -> Checked {
+        let History { shop, traps, .. } = &*self;
+        let owner = if self.parts.contains(&Part::Database) { "db" } else { "web" };
+        let mut stopped = Vec::from_iter(self.running().into_iter().map(|[name, ..]| name));
+        stopped.sort_by_key(|name| name != owner);
+        let docker = |verb: &str| {
+            let ids = stopped.iter().flat_map(|name| shop.sandbox.ids().remove(name)).flatten();
+            shop.sandbox.docker([verb.to_owned()].into_iter().chain(ids));
+        };
+        let in_data = |script: &str| {
+            let script = format!("cd {}/data && {script}", shop.sandbox.id);
+            shop.sandbox.renew_by_shell(&script, []).expect(0).stdout
+        };
+        docker("stop");
+        in_data("tar -cf ../../backup.tar . && rm -f ./*");
+        kill.map(|point| traps.run_with_fault(&shop.sandbox, &["sync"], point));
+        let output = shop.renew("sync");
+        let is_alone = in_data("ls").is_empty() && self.running().iter().all(|it| it[0] != owner);
+        in_data("tar -xf ../../backup.tar");
+        docker("start");
+        eventually(|| shop.try_order().is_some());
+        writeln!(self.log, "== a restore by hand\n{output}").expect("a string");
+        self.check(is_alone, "nothing may start on data that is being restored", "")?;
+        self.run("sync", None).map(drop)
     }
 
     fn check(&self, holds: bool, promise: &'static str, about: &str) -> Checked {
@@ -388,6 +426,9 @@ impl Stage for History {
     }
 
     fn take(&mut self, seed: u64, kill: Option<Point>) -> Checked {
+        if seed.is_multiple_of(6) && !self.has_settings && self.worked && !self.is_cut_off {
+            return self.restore_by_hand(kill);
+        }
         self.random = Random(seed);
         let line = self.draw_step();
         self.run(line, kill.filter(|_| line != "discard app"))?;

@@ -128,6 +128,11 @@ impl Shop {
         store::configure(&self.sandbox, &with(json!({ "snapshot": ["./data"] }), settings));
     }
 
+    /// A shop for which nobody has written `snapshot`.
+    pub fn without_setting() -> Option<Shop> {
+        Shop::open(json!({ "snapshot": null }))
+    }
+
     /// Gives the service a `pre_script` that objects to everything.
     pub fn object(&self) {
         self.configure(json!({ "pre_script": "object.sh" }));

@@ -48,7 +48,8 @@ pub fn push(sandbox: &Sandbox, tag: &str, more: &str) {
     sandbox.commit(&[("compose.yaml", &stack(tag, more))], &format!("Version {tag}"));
 }
 
-/// Takes snapshots of the volume and the folder, with further settings for the service.
+/// Takes snapshots of the volume and the folder, with further settings for the service. `null` takes
+/// a setting away.
 pub fn configure(sandbox: &Sandbox, settings: &Value) {
     let mut service = json!({
         "name": "app",
@@ -59,6 +60,7 @@ pub fn configure(sandbox: &Sandbox, settings: &Value) {
     for (key, value) in settings.as_object().into_iter().flatten() {
         service[key] = value.clone();
     }
+    service.as_object_mut().expect("an object").retain(|_, value| !value.is_null());
     sandbox.config(json!([service]));
 }
 

@@ -4,6 +4,7 @@
 
 use super::blocked;
 use crate::decide::plan::Action;
+use crate::decide::snapshots::Method;
 use crate::problem::Problem;
 use crate::reconcile::preflight::quorum_gate::stops;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -21,7 +22,8 @@ pub fn ask(scope: RunScope<'_>, plan: &mut Plan, applied: &mut Applied) -> Resul
     let mut forward = actions.iter().filter(|action| !plan.target.restores(&action.key()));
     // The first start of a service does not wait for a snapshot.
     let stops_any = forward.any(|action| stops(action, &plan.observation))
-        || !plan.snapshot.is_first_start && !snapshot_need::due(scope, plan, &actions).is_empty();
+        || !plan.snapshot.is_first_start
+            && !snapshot_need::due(scope, plan, &actions, Method::Stopped).is_empty();
     if stops_any { ask_about(scope, plan, &actions, applied) } else { Ok(()) }
 }
 

@@ -9,6 +9,7 @@ use super::todo::Todo;
 use super::{Applying, Part, restarts};
 use crate::decide::effective_version::Waiter;
 use crate::decide::plan::Action;
+use crate::decide::snapshots::Method;
 use crate::problem::Problem;
 use crate::reconcile::apply::changed_networks;
 use crate::reconcile::preflight::handover_sequence::new_data;
@@ -49,9 +50,10 @@ pub fn starts(
         }
     }
     // Leave out what needs a snapshot first, and what stays down because its data may be restored.
-    let after_snapshot = snapshot_need::due(scope, plan, &early);
+    let after_snapshot = Method::ALL.map(|method| snapshot_need::due(scope, plan, &early, method));
     early.retain(|action| {
-        !after_snapshot.contains(&action.key()) && !restarts::is_held(record, action)
+        after_snapshot.iter().all(|due| !due.contains(&action.key()))
+            && !restarts::is_held(record, action)
     });
     // With a lease, hosts take turns, and this host does not have its turn yet. So only containers
     // of the current release start.

@@ -156,6 +156,17 @@ fn enter_copies(
     let chosen = std::mem::take(&mut record.data.due);
     // A `Fresh` snapshot is restored if the present change fails, and a `Kept` one only on request.
     record.data.advance(CopyStage::Fresh, CopyStage::Kept);
+    // A live snapshot goes back without the parts that the data still has, and those alone are of no use.
+    let going_back = Vec::from_iter(
+        record.data.copies.iter().filter(|it| chosen.contains_key(&it.path)).cloned(),
+    );
+    for copy in
+        record.data.copies.iter_mut().filter(|it| it.is_live && !chosen.contains_key(&it.path))
+    {
+        if going_back.iter().any(|it| it.is_beside(copy) && it.writers == copy.writers) {
+            copy.stage = CopyStage::Unused;
+        }
+    }
     for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
         // After the exchange, the folder of the snapshot holds the present data, which the present
         // images wrote.

@@ -15,6 +15,7 @@ use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
+use crate::decide::snapshots::Method;
 use crate::docker::engine::{Container, State};
 use crate::maps::IntoMap;
 use crate::problem::{Problem, Trouble};
@@ -26,7 +27,7 @@ use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::snapshots::snapshot_need::{
-    SnapshotPlan, due, running_job, scanner, without_snapshot,
+    SnapshotPlan, due, running_job, uncopied, without_snapshot,
 };
 use crate::reconcile::run::snapshots::{data_record, forecast};
 use crate::reconcile::snapshots::copy::Copying;
@@ -102,17 +103,18 @@ impl Snapshotting {
         applied: &mut Applied,
         report: &mut ServiceReport,
     ) -> Resumable<()> {
-        if self.in_progress.is_none() && plan.snapshot.is_wanted {
+        let is_wanted = plan.snapshot.is_possible && scope.service.takes_snapshots(Method::Stopped);
+        if self.in_progress.is_none() && is_wanted {
             // Only the actions that are expected to pass the checks count.
             let actions = blocked::expected(scope, plan, &applied.tried)?;
-            self.changes_needing_snapshot = due(scope, plan, &actions);
+            self.changes_needing_snapshot = due(scope, plan, &actions, Method::Stopped);
             if self.changes_needing_snapshot.is_empty() {
                 return Ok(());
             }
             // A script or a wait for a lock may have taken long.
             plan.observe_again(scope, record)?;
-            let snapshot = SnapshotPlan::of(scope, plan, &actions)?;
-            report.notes.extend(forecast::left_out(plan));
+            let snapshot = SnapshotPlan::of(scope, plan, &actions, Method::Stopped)?;
+            report.notes.extend(forecast::left_out(plan, Method::Stopped));
             let Some(snapshot) = snapshot else { return Ok(()) };
             if let Some(job) = running_job(scope, plan, &actions) {
                 let why = format!("the job {} has just begun", job.name);
@@ -146,9 +148,9 @@ impl Snapshotting {
         // From here on renew notes who talks to these containers. The data does not go back if they
         // may have served users.
         if let Some(traffic) = scope.traffic.filter(|_| !plan.snapshot.is_first_start) {
-            let mut traffic = traffic.borrow_mut();
-            *traffic = Traffic::of(snapshot.group.members.clone(), *writers_stopped_at);
-            traffic.poll_if_due(scope.cx.clients);
+            let mut watch = Traffic::of(snapshot.group.members.clone(), *writers_stopped_at);
+            watch.poll_if_due(scope.cx.clients);
+            traffic.borrow_mut().push(watch);
         }
         Ok(())
     }
@@ -182,7 +184,7 @@ fn prepare(
 
 /// The record's entries for the snapshot, one for each copied folder, with the images that wrote
 /// its data.
-fn entries(
+pub(super) fn entries(
     scope: RunScope<'_>,
     plan: &Plan,
     snapshot: &SnapshotPlan,
@@ -199,7 +201,7 @@ fn entries(
         it.state == State::Restarting || (is_unverified && it.state != State::Created)
     });
     // Each entry also names the data of the same owners and clients that the snapshot leaves out.
-    let uncopied = scanner(scope, plan).uncopied(&scan.parts)?;
+    let uncopied = uncopied(scope, plan, snapshot)?;
     let mut copies = Vec::new();
     for part in &scan.parts {
         let tied = ties.group_of(&ties.owners(&[part.place.clone()].into()));
@@ -209,6 +211,7 @@ fn entries(
             writers: members.writers(&tied.members, record),
             left_out: left_out.map(|(name, _)| name.clone()).collect(),
             is_partial: snapshot.is_partial(&tied),
+            is_live: snapshot.method == Method::Live,
             ..copy::plan(part, record.release, now)
         });
     }

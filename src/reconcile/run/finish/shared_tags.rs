@@ -6,6 +6,7 @@
 //! `shop` is stored.
 
 use crate::config::Service;
+use crate::decide::snapshots::Method;
 use crate::docker::reference::listed;
 use crate::events::Event;
 use crate::problem::Cause;
@@ -83,7 +84,7 @@ fn needs_notice(scope: RunScope<'_>, other: &Service, other_record: &Record) -> 
     // It would not simply deploy the image: it needs an approval or a snapshot first, or has
     // changes that wait already.
     let is_guarded = other.asks_approval()
-        || other.takes_snapshots()
+        || other.takes_snapshots(Method::Stopped)
         || !other_record.pending.changes.is_empty();
     let will_run = scope.cx.queue.is_pending(name) || scope.cx.queue.has_partner(name);
     (is_paused || is_guarded && !will_run)

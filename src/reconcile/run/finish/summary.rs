@@ -26,7 +26,7 @@ use crate::reconcile::run::images::skipped_updates;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites;
-use crate::reconcile::run::snapshots::data_record;
+use crate::reconcile::run::snapshots::data_report;
 use crate::reconcile::run::targets::files::{encrypted_env, encrypted_files};
 use crate::reconcile::run::targets::{Target, settings};
 use crate::reconcile::run::verify::own_url;
@@ -129,9 +129,9 @@ pub fn finish(
     // a rollback by hand and on snapshots.
     dependents::queue_repairs(scope, plan, applied);
     ordered::report(scope, record, result, report);
-    data_record::report(scope, record, applied, report);
-    applied.site_warnings.iter().for_each(|warning| report.warn(warning.clone()));
     let outcome = *result.as_ref().unwrap_or(&Outcome::Failed);
+    data_report::add(scope, plan, record, applied, outcome, report);
+    applied.site_warnings.iter().for_each(|warning| report.warn(warning.clone()));
     if !scope.is_rollback() && outcome != Outcome::RolledBack {
         applied.site_news.iter().for_each(|news| report.warn(news.clone()));
     }

@@ -3,32 +3,27 @@
 //! A snapshot is `Fresh` while its change is being judged, and only then may a failure lead renew
 //! to restore it by itself. Afterwards it is `Kept` for a restore by hand, until it expires with
 //! its release. A run may be killed at any point, so each run first finishes a restore that has
-//! begun, and reviews a snapshot that is still fresh. At its end a run lets old snapshots expire,
-//! and reports what became of the data.
+//! begun, and reviews a snapshot that is still fresh. At its end a run lets old snapshots expire.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::data_rollback;
 use super::data_rollback::{Change, Served};
-use super::snapshot_need::names;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::own_container::require_exchange;
-use crate::events::Event;
 use crate::problem::{Cause, Problem};
-use crate::reconcile::record::publish;
 use crate::reconcile::report::{STEP_LOG, ServiceReport};
 use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::snapshots::places::contexts_with_copies;
 use crate::reconcile::snapshots::unattended::{has_served, new_containers};
-use crate::reconcile::snapshots::{delete_unused, restore};
-use crate::state::snapshots::REPLACES;
-use crate::state::{CopyStage, DataCopy, DataRecord, OrderStage, Record, Release, releases};
+use crate::reconcile::snapshots::{announce_deletion, delete_unused, quota, restore};
+use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
 use crate::sys::container;
 use crate::sys::disk::folders;
 use crate::sys::disk::fs::free_bytes;
@@ -176,8 +171,10 @@ pub fn expire(
     // A snapshot is kept as long as its release is. After that it is a "spare", and the newest
     // spare may stay for a week if its disk has room. Without a new release, no snapshot changes
     // sides.
+    let needed = new.data.copies.iter().filter(|it| it.is_live && new.needs(it, scope.now()));
+    let needed = BTreeSet::from_iter(needed.map(|copy| copy.path.clone()));
     let is_kept = |copy: &DataCopy| match current == before_run.release {
-        _ if copy.release == current => true,
+        _ if copy.release == current || needed.contains(&copy.path) => true,
         true => !copy.is_spare,
         false => {
             earlier.iter().rev().take(n_earlier_releases).any(|release| release.id == copy.release)
@@ -194,13 +191,16 @@ pub fn expire(
                 && folders::device(&copy.path) != full_device
     };
     let expired = new.data.expire(is_kept, has_room, scope.now());
+    let mut notes =
+        Vec::from_iter(expired.iter().map(|it| announce_deletion(scope.cx, scope.name(), it)));
+    notes.extend(quota::enforce(scope.cx, scope.name(), new, full_device));
     // A spare snapshot is of use only with the images of its release, so those are kept too.
     let spare = earlier.iter().filter(|it| {
         new.data.at(CopyStage::Kept).any(|copy| copy.is_spare && copy.release == it.id)
     });
     let images = spare.flat_map(Release::services).map(|(_, recorded)| recorded.image_id.clone());
     new.images.for_snapshots = images.filter(|id| !id.is_empty()).collect();
-    expired.iter().map(|copy| announce_deletion(scope, copy)).collect()
+    notes
 }
 
 /// Deletes snapshots to make room for a new one. All other copies of the same moment go with those
@@ -211,119 +211,18 @@ pub fn delete_for_room(
     copy_folders: &BTreeSet<PathBuf>,
     report: &mut ServiceReport,
 ) -> Result<(), Problem> {
+    // A live snapshot that is under way counts as unused too.
+    if copy_folders.is_empty() {
+        return Ok(());
+    }
     let mut rest = record.clone();
     let named = || record.data.copies.iter().filter(|copy| copy_folders.contains(&copy.path));
     for copy in rest.data.copies.iter_mut().filter(|copy| named().any(|it| it.is_beside(copy))) {
-        report.notes.push(announce_deletion(scope, copy));
+        report.notes.push(announce_deletion(scope.cx, scope.name(), copy));
         copy.stage = CopyStage::Unused;
     }
     // The record is stored first, so that a half deleted folder never passes for a snapshot.
     record.replace(rest)?;
     delete_unused(&mut record.data);
     Ok(())
-}
-
-fn announce_deletion(scope: RunScope<'_>, copy: &DataCopy) -> String {
-    let message = format!(
-        "the snapshot of {} for release {} is deleted: {}",
-        copy.of,
-        copy.release,
-        copy.path.display()
-    );
-    let event =
-        Event::Note { reason: "snapshot_deleted", service: Some(scope.name()), message: &message };
-    publish::event(scope.cx.clients, scope.cx.config, event);
-    message
-}
-
-/// Says in the report of a failed change or a rollback what became of the data.
-pub fn report(scope: RunScope<'_>, record: &Record, applied: &Applied, report: &mut ServiceReport) {
-    let (name, data) = (scope.name(), &record.data);
-    // An inner run, such as an automatic rollback, leaves the report to the run that started it.
-    if scope.is_inner() || data.copies.is_empty() {
-        return;
-    }
-    // The clients that renew kept down during the change have not failed themselves, but their
-    // absence may be why the new version did.
-    let has_failed = applied.failed().keys().any(|key| !data.held.contains(key));
-    if has_failed && !data.held.is_empty() {
-        report.notes.push(format!(
-            "kept down during the change: {}; if the new version needs one of them, say so with depends_on",
-            names(&data.held)
-        ));
-    }
-    // A restore sets the replaced data aside, and removes the containers that use it. If that has
-    // happened, say where that data is and how to get it back.
-    let newest = data.copies.iter().filter_map(DataCopy::set_aside_at).max();
-    if let Some(until) = newest.filter(|_| !data.removed.is_empty()) {
-        // If a rollback by hand is being undone, the data that is set aside is the snapshot on
-        // which the old release has just failed. It is not offered for another restore.
-        let is_undone =
-            record.order.as_ref().is_some_and(|it| matches!(it.stage, OrderStage::Undoing { .. }));
-        let parts = Vec::from_iter(data.at(CopyStage::SetAside(until)));
-        let offered = parts.last().filter(|_| !is_undone);
-        let describe = |copy: &&DataCopy| match offered == Some(copy) {
-            true => copy.describe_with_commands(name),
-            false => copy.describe(),
-        };
-        report.set_aside = parts.iter().map(describe).collect();
-        report.notes.extend(parts.iter().map(|copy| copy.summary()));
-        report.notes.extend(offered.iter().flat_map(|copy| copy.commands(name)));
-        let left_out = DataCopy::left_out_of(parts);
-        report
-            .notes
-            .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
-    } else if let Some(error) =
-        report.error.as_mut().filter(|_| has_failed || !applied.tried.is_empty())
-        && let Some((copy, command)) = way_back(name, record)
-    {
-        // The data was not restored. Say why, and offer the command that would restore it.
-        let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
-        let offer = format!("`{command}` {REPLACES} the snapshot of {taken}");
-        let left_out = DataCopy::left_out_of(data.copies.iter().filter(|it| it.is_beside(copy)));
-        let offer =
-            offer + &left_out.map(|names| format!(", which lacks {names}")).unwrap_or_default();
-        let why =
-            applied.data_stays.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
-        report.notes.push(format!("the data stays as it is{why}; {offer}"));
-        error.resolution = format!("{}; {offer}", error.resolution);
-    }
-}
-
-/// Returns the snapshot to offer after a failure, with the command that restores it. A snapshot
-/// that was taken while an earlier failed change was in place belongs to no release, but still has
-/// the data from before this change.
-fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)> {
-    let of_release = snapshot_before_failure(record);
-    if let Some(copy) = of_release.filter(|_| record.is_release()) {
-        return Some((copy, format!("renew rollback {name} --to {} --with-data", copy.release)));
-    }
-    let of_change = record.data.at(CopyStage::Fresh).find(|copy| copy.after_failure);
-    let copy = of_release.or(of_change.filter(|_| record.order.is_none()))?;
-    Some((copy, format!("renew restore {name} --copy {}", copy.id())))
-}
-
-/// Returns the snapshot that would put the data back to the current release, if it is worth
-/// offering. It is if it was taken for this change, if another image has since run on its data and
-/// failed, or if an operator holds the service on this release. There is none while an order of
-/// `renew rollback` is open.
-fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
-    // The quarantine lists the versions that have failed.
-    let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
-    let last_failure = all.map(|entry| entry.since).max();
-    // `key` used the data with image `id` when the copy was taken. Returns true if it has had
-    // another image since: in the latest failure, or in a change that is left in place unverified.
-    let has_other_image = |copy: &DataCopy, (key, id): &(ServiceKey, String)| {
-        let failed = record
-            .last_quarantine(key)
-            .filter(|it| Some(it.since) == last_failure && it.since > copy.taken);
-        let left = record.attempt(key).filter(|it| !it.goal.image_id.is_empty());
-        failed.map(|it| &it.target).or(left.map(|it| &it.goal)).is_some_and(|it| it.image_id != *id)
-    };
-    let mut copies = record.data.going_back(record, &Release::of(record)).into_iter();
-    copies.find(|copy| {
-        let is_of_change = copy.stage == CopyStage::Fresh
-            || copy.writers.iter().any(|it| has_other_image(copy, it));
-        record.order.is_none() && (is_of_change || record.hold.is_some())
-    })
 }

@@ -18,7 +18,7 @@ use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
 use crate::decide::snapshots::DataGroup;
 use crate::decide::snapshots::writers::{
-    Contact, Proof, Ran, Silences, Stays, WriteSource, Writer,
+    Contact, NO_PACKET, Proof, Ran, Silences, Stays, WriteSource, Writer,
 };
 use crate::events;
 use crate::problem::Problem;
@@ -31,6 +31,7 @@ use crate::reconcile::snapshots::traffic::may_listen;
 use crate::reconcile::snapshots::users::Users;
 use crate::state::snapshots::ChosenSnapshots;
 use crate::state::{CopyStage, DataCopy, Record, pause};
+use crate::sys::disk::mirror::{Divergence, divergence};
 
 /// The snapshot that was taken before a failed change, and whether it may be restored.
 #[derive(Default)]
@@ -79,12 +80,15 @@ pub fn find(
 ) -> Result<Option<DataRollback>, Problem> {
     // A snapshot is `Fresh` while its change is being judged. It has one copy for each folder.
     let mut fresh: Vec<&DataCopy> = record.data.at(CopyStage::Fresh).collect();
-    let Some(snapshot_at) = fresh.first().map(|copy| copy.taken) else { return Ok(None) };
+    if fresh.is_empty() {
+        return Ok(None);
+    }
     let members = plan.members(scope)?;
     let ties = members.ties(&fresh.iter().map(|copy| copy.place.clone()).collect())?;
     let group = ties.group_of(involved_in_failure);
     fresh.retain(|copy| group.places.contains(&copy.place));
-    let ran = ran(scope, plan, record, change, &group, snapshot_at)?;
+    let Some(snapshot_at) = fresh.iter().map(|copy| copy.taken).min() else { return Ok(None) };
+    let mut ran = ran(scope, plan, record, change, &group, snapshot_at)?;
     let places: Vec<&Path> = group.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     // A restore needs that no container outside this service writes to the data, and that nothing,
@@ -93,12 +97,21 @@ pub fn find(
         && users.foreign_writer.is_none()
         && users.keys().iter().all(|key| hindrance(scope, record, key, None).is_none());
     let copies: Option<ChosenSnapshots> = fresh.iter().map(|copy| copy.choice()).collect();
-    let Some(copies) = copies.filter(|_| is_possible) else { return Ok(None) };
+    let Some(mut copies) = copies.filter(|_| is_possible) else { return Ok(None) };
+    // An old version that has run on counts even if a later step has removed its containers.
+    let old = Keys::from_iter(fresh.iter().flat_map(|copy| copy.old_versions.clone()));
+    let silent = since_snapshot::silent(scope, plan, &ties, &old, snapshot_at)?;
+    ran.extend(old.into_iter().map(|key| (key, Ran::Old)));
+    ran.retain(|key, _| !silent.contains(key));
+    let mut tie = None;
+    for method in BTreeSet::from_iter(fresh.iter().map(|copy| copy.method())) {
+        tie = tie.or(outside_tie(scope, plan, &group, method)?);
+    }
 
     // The data stays if it belongs with something that would not go back, if not all of it was
     // copied, if a person may have repaired it during a pause, or if the new version has served
     // users. Otherwise it goes back only if every writer but the failed version can be ruled out.
-    let verdict = if let Some(tie) = outside_tie(scope, plan, &group)? {
+    let verdict = if let Some(tie) = tie {
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
         Err(Stays::Partial)
@@ -108,14 +121,39 @@ pub fn find(
         Err(Stays::Served(key.clone()))
     } else {
         let since = since_snapshot::observe(scope, plan, &group, ran, snapshot_at)?;
-        ties.rule_out_writers(&since).map_err(Stays::Writer)
+        let silences = ties.rule_out_writers(&since).map_err(Stays::Writer);
+        silences.and_then(|it| keep_changed(&fresh, &mut copies).map(|()| it))
     };
     Ok(Some(DataRollback {
         copies,
         users: &group.members & change.changed,
         why_data_stays: verdict.clone().err(),
-        silences: verdict.unwrap_or_default(),
+        silences: verdict.map_or(Silences::new(), |mut all| {
+            all.extend(silent.into_iter().map(|key| (key, NO_PACKET.to_owned())));
+            all
+        }),
     }))
+}
+
+/// Drops the `chosen` parts of a live snapshot whose files are all as they were. Such data can only
+/// have gained files, such as new scans in an inbox, which a restore would take away for nothing.
+///
+/// # Errors
+/// Fails with the reason why the data stays if no part is left.
+fn keep_changed(fresh: &[&DataCopy], chosen: &mut ChosenSnapshots) -> Result<(), Stays> {
+    let mut worst = Divergence::None;
+    for copy in fresh.iter().filter(|copy| copy.is_live) {
+        // Data that cannot be read does not count as unchanged.
+        let found = divergence(&copy.place, &copy.path, copy.taken.into());
+        let found = found.unwrap_or(Divergence::Changes);
+        chosen.retain(|path, _| *path != copy.path || found == Divergence::Changes);
+        worst = worst.max(found);
+    }
+    match worst {
+        _ if !chosen.is_empty() => Ok(()),
+        Divergence::None => Err(Stays::Untouched),
+        Divergence::Additions | Divergence::Changes => Err(Stays::OnlyAdditions),
+    }
 }
 
 /// Checks once more, right before the owners stop for a restore that renew has begun by itself.
@@ -139,6 +177,12 @@ pub fn late_reason(
     }
     with_neighbourhood(scope, plan, snapshot_at, |host| {
         for container in owners.into_iter().flat_map(|key| plan.observation.containers_of(key)) {
+            let key = container.key();
+            if silences.contains(&(key.clone(), NO_PACKET.to_owned()))
+                && !host.is_silent(container)?
+            {
+                return Ok(Some(Stays::Writer(Writer { key, source: WriteSource::Itself })));
+            }
             // The containers that can reach the owner, as through a shared network.
             for neighbour in host.around(container)? {
                 let pair = (container.key(), neighbour.name);
@@ -149,7 +193,7 @@ pub fn late_reason(
             }
             // All other callers, such as programs on the host, are the "outsider". For them, a
             // silence has the name of the required kind of proof in place of a container's name.
-            let (key, outsider) = (container.key(), host.outsider(container)?);
+            let outsider = host.outsider(container)?;
             let is_required =
                 |proof: &Proof| silences.contains(&(key.clone(), proof.name().to_owned()));
             if Proof::ALL.iter().any(|proof| is_required(proof) && !proof.rules_out(&outsider)) {

@@ -9,10 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::since_snapshot;
-use super::snapshot_need::{SnapshotPlan, data, due, names, new_images, scanner, without_snapshot};
+use super::snapshot_need::{
+    SnapshotPlan, data, due, names, new_images, scanner, uncopied, without_snapshot,
+};
 use crate::decide::needs::Keys;
 use crate::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
-use crate::decide::snapshots::{DataGroup, Role};
+use crate::decide::snapshots::{DataGroup, Method, Role};
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
@@ -23,9 +25,13 @@ use crate::reconcile::snapshots::traffic::may_listen;
 /// is copied, what is left out, and what a failure would mean. If no snapshot is needed now, the
 /// notes name the obstacles that a later one would meet.
 pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
+    Method::ALL.into_iter().flat_map(|method| foresee_one(scope, plan, method)).collect()
+}
+
+fn foresee_one(scope: RunScope<'_>, plan: &mut Plan, method: Method) -> Vec<String> {
     // A group is some data (`places`) with its owners and clients (`members`).
     let (mut notes, mut copied) = (Vec::new(), DataGroup::default());
-    match SnapshotPlan::of(scope, plan, &plan.actions) {
+    match SnapshotPlan::of(scope, plan, &plan.actions, method) {
         Ok(Some(snapshot)) => {
             notes.push(format!("a snapshot is taken first: {}", snapshot.describe()));
             notes
@@ -33,22 +39,24 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan) -> Vec<String> {
             snapshot.add_restarts_to(plan);
             copied = snapshot.group;
         }
+        Err(obstacle) if method == Method::Live => return vec![obstacle.to_string()],
+        Ok(None) if method == Method::Live => {}
         // Only a first start gets here. Any other change has been blocked by the obstacle before.
         Err(obstacle) => return vec![without_snapshot(obstacle).to_string()],
         // The blocked change already shows this obstacle in its row of the plan.
-        Ok(None) if plan.snapshot.scans.borrow().values().any(Result::is_err) => {}
-        Ok(None) => {
-            notes.extend(scanner(scope, plan).lasting_obstacles().iter().map(Problem::to_string))
-        }
+        Ok(None) if plan.snapshot.survey(method).scans.borrow().values().any(Result::is_err) => {}
+        Ok(None) => notes.extend(
+            scanner(scope, plan, method).lasting_obstacles().iter().map(Problem::to_string),
+        ),
     }
-    notes.extend(left_out(plan));
-    notes.extend(untied_data_note(scope, plan, &copied));
+    notes.extend(left_out(plan, method));
+    notes.extend(untied_data_note(scope, plan, &copied, method));
     notes
 }
 
-/// Says what `snapshot: true` has left out in this run, and why.
-pub fn left_out(plan: &Plan) -> Option<String> {
-    let scans = plan.snapshot.scans.borrow();
+/// Says what renew has left out of a snapshot in this run, and why.
+pub fn left_out(plan: &Plan, method: Method) -> Option<String> {
+    let scans = plan.snapshot.survey(method).scans.borrow();
     let reasons = scans.values().flatten().flat_map(|scan| scan.left_out.values());
     let reasons = Vec::from_iter(reasons.map(String::as_str).collect::<BTreeSet<_>>());
     (!reasons.is_empty()).then(|| format!("left out of the snapshot: {}", reasons.join("; ")))
@@ -57,16 +65,22 @@ pub fn left_out(plan: &Plan) -> Option<String> {
 /// Returns a note on data that the `snapshot` list names but that this change does not copy, with
 /// advice. If `web` gets a new image but has no `depends_on` on `db`, renew sees no tie between
 /// them, and does not copy the data of `db`.
-fn untied_data_note(scope: RunScope<'_>, plan: &Plan, copied_group: &DataGroup) -> Option<String> {
+fn untied_data_note(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    copied_group: &DataGroup,
+    method: Method,
+) -> Option<String> {
     // The compose services that get a new image, but neither call for a snapshot nor are part of
     // it.
-    let untied = &(&new_images(scope, plan, &plan.actions) - &due(scope, plan, &plan.actions))
+    let untied = &(&new_images(scope, plan, &plan.actions, method)
+        - &due(scope, plan, &plan.actions, method))
         - &copied_group.members;
     // A note is of use only if there is such a compose service, or some other data is copied.
     if untied.is_empty() && copied_group.places.is_empty() || plan.snapshot.is_first_start {
         return None;
     }
-    let (listed, _) = data(scope, plan).ok()?;
+    let (listed, _) = data(scope, plan, method).ok()?;
     let mut not_copied = Vec::new();
     for (place, wanted) in listed.iter().filter(|(_, wanted)| wanted.origin == Origin::Named) {
         not_copied.extend((!copied_group.places.contains(place)).then(|| wanted.data.to_string()));
@@ -95,7 +109,7 @@ fn describe(
     if plan.snapshot.is_first_start {
         return Ok(notes);
     }
-    // renew never restores by itself if `snapshot: true` has left data out, or if the data is tied
+    // renew never restores by itself if it has left data out, or if the data is tied
     // to something outside, such as a database of another stack.
     if snapshot.is_partial(group) {
         let why =
@@ -104,7 +118,7 @@ fn describe(
         return Ok(notes);
     }
     // Name the other data that the members can write, and that is not copied.
-    let mut uncopied = scanner(scope, plan).uncopied(&snapshot.scan.parts)?;
+    let mut uncopied = uncopied(scope, plan, snapshot)?;
     uncopied.retain(|_, users| !users.is_disjoint(&group.members));
     if !uncopied.is_empty() {
         let names = Vec::from_iter(uncopied.into_keys()).join(", ");

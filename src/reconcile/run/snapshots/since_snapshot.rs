@@ -53,6 +53,32 @@ pub fn observe(
     })
 }
 
+/// Selects the `old_versions` that have run on after a snapshot, and have sent no packet since. An owner
+/// without a port is not among them, since its writes need no caller.
+pub fn silent(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    ties: &DataTies,
+    old_versions: &Keys,
+    snapshot_at: DateTime<Utc>,
+) -> Result<Keys, Problem> {
+    if old_versions.is_empty() {
+        return Ok(Keys::new());
+    }
+    let engine = scope.cx.clients.engine()?;
+    with_neighbourhood(scope, plan, snapshot_at, |host| {
+        let (mut present, mut active) = (Keys::new(), Keys::new());
+        for container in old_versions.iter().flat_map(|key| plan.observation.containers_of(key)) {
+            let key = container.key();
+            let needs_callers = !ties.is_owner(&key)
+                || engine.inspect(&container.id)?.is_some_and(|seen| may_listen(&seen));
+            active.extend((!needs_callers || !host.is_silent(container)?).then(|| key.clone()));
+            present.insert(key);
+        }
+        Ok(&present - &active)
+    })
+}
+
 /// Brings the observed network traffic up to date, and calls `work` with a view of which containers
 /// have talked to which since the snapshot was `taken`.
 pub fn with_neighbourhood<T>(
@@ -65,8 +91,9 @@ pub fn with_neighbourhood<T>(
     // Only the run that took the snapshot has watched the traffic from the start. Any other run
     // begins now, with a watch that is marked as late.
     let mut late_watch = Traffic::late(members.keys.clone(), taken);
-    let mut seen = scope.traffic.map(|it| it.borrow_mut()).filter(|it| it.since == taken);
-    let traffic = seen.as_deref_mut().unwrap_or(&mut late_watch);
+    let mut watches = scope.traffic.map(|it| it.borrow_mut());
+    let seen = watches.iter_mut().flat_map(|all| all.iter_mut()).find(|it| it.since == taken);
+    let traffic = seen.unwrap_or(&mut late_watch);
     traffic.poll(scope.cx.clients)?;
     work(&Neighbourhood::of(members.engine, traffic, &members.keys)?)
 }

@@ -5,7 +5,8 @@
 //! migrate the database. `db` is the owner of that data, since it mounts it writable, and `web` is
 //! a client of `db`. Data, owners and clients that are connected by such ties form a group, which
 //! stops and is copied at one moment. An unchanged client such as `backup` may be held, which means
-//! kept down until the change is judged, so that a restore loses none of its writes.
+//! kept down until the change is judged, so that a restore loses none of its writes. A live snapshot
+//! has the same groups, but nothing stops for it and nothing is held.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
 use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{DataGroup, DataTies, Parts, Role, SnapshotFor};
+use crate::decide::snapshots::{DataGroup, DataTies, Method, Parts, Role, SnapshotFor};
 use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::Problem;
@@ -26,9 +27,9 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::snapshots::data_scan::{DataScan, DataScanner, Listed, Origin};
-use crate::reconcile::snapshots::impossible;
 use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::snapshots::outside::Outside;
+use crate::reconcile::snapshots::{candidates, impossible};
 use crate::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
@@ -38,6 +39,7 @@ pub const FOR_SNAPSHOT: &str = "stops for the snapshot, and starts again";
 
 /// A snapshot that can be taken.
 pub struct SnapshotPlan {
+    pub method: Method,
     /// The data to copy, and the data that is left out.
     pub scan: DataScan,
     /// Which compose services own which data, and which are their clients.
@@ -56,38 +58,80 @@ pub struct SnapshotPlan {
 }
 
 /// Returns the scanner that finds the data of a service and checks whether it can be copied.
-pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan) -> DataScanner<'a> {
+pub fn scanner<'a>(scope: RunScope<'a>, plan: &'a Plan, method: Method) -> DataScanner<'a> {
     let RunScope { cx, service, .. } = scope;
     // `snapshot: true` means all data that can be copied. A folder that cannot must be left out
     // now, since a failed copy would block the change. So a real run tests every folder beforehand.
-    let is_final = service.snapshots_all_data() && !scope.is_preview();
+    let is_final =
+        method == Method::Stopped && service.snapshots_all_data(method) && !scope.is_preview();
     let probe = if is_final { Probe::Everywhere } else { Probe::InDoubt };
-    DataScanner { cx, service, stacks: &plan.target.stacks, desired: &plan.target.desired, probe }
+    let (stacks, desired) = (&plan.target.stacks, &plan.target.desired);
+    DataScanner { cx, service, stacks, desired, method, probe }
 }
 
-/// Returns the data that the setting `snapshot` lists, and the ties of compose services to it. Both
+/// Returns the data that is copied by a `method`, and the ties of compose services to it. Both
 /// are found once in a run.
-pub fn data<'p>(scope: RunScope<'_>, plan: &'p Plan) -> Result<&'p (Listed, DataTies), Problem> {
-    let found = plan.snapshot.data.get_or_init(|| {
-        let listed = scanner(scope, plan).listed()?;
+pub fn data<'p>(
+    scope: RunScope<'_>,
+    plan: &'p Plan,
+    method: Method,
+) -> Result<&'p (Listed, DataTies), Problem> {
+    let found = plan.snapshot.survey(method).data.get_or_init(|| {
+        let Plan { target, observation, .. } = plan;
+        // A stack without data asks the engine nothing.
+        if method == Method::Live
+            && candidates::among(scope.cx, &target.stacks.list, &observation.containers)?.is_empty()
+        {
+            return Ok(Default::default());
+        }
+        let (mut listed, ignored) = (scanner(scope, plan, method).listed()?, ignored(plan, method));
+        listed.retain(|_, wanted| !wanted.declaring.is_subset(&ignored));
         let ties = plan.members(scope)?.ties(&listed.keys().cloned().collect())?;
         Ok((listed, ties))
     });
     found.as_ref().map_err(Problem::clone)
 }
 
+/// The compose services whose data is no concern of a snapshot. For a live one, that is each Redis and
+/// Valkey that keeps its image: it has its data in memory, and goes on with that after a rollback.
+pub fn ignored(plan: &Plan, method: Method) -> Keys {
+    let mut caches = candidates::caches(&plan.target.stacks.list);
+    let changes = |key: &ServiceKey| {
+        plan.actions.iter().any(|it| it.belongs_to(key) && it.makes() && changes_image(plan, it))
+    };
+    caches.retain(|key| method == Method::Live && !changes(key));
+    caches
+}
+
+/// Names the data that compose services can write, and that a snapshot lacks.
+///
+/// # Errors
+/// Fails if the engine or git does not answer.
+pub fn uncopied(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    SnapshotPlan { method, scan, .. }: &SnapshotPlan,
+) -> Result<BTreeMap<String, Keys>, Problem> {
+    let (mut found, ignored) =
+        (scanner(scope, plan, *method).uncopied(&scan.parts)?, ignored(plan, *method));
+    found.retain(|_, users| !users.is_subset(&ignored));
+    Ok(found)
+}
+
 /// Returns the compose services to which `actions` give an image that calls for a snapshot. If the
 /// listed data cannot be found, every new image counts.
-pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action], method: Method) -> Keys {
     // `start_first` is meant to avoid downtime, so a new image of a mere client stops no database.
     let snapshot_for = if scope.service.starts_first() {
         SnapshotFor::Owners
     } else {
         SnapshotFor::OwnersAndClients
     };
-    let mut due = new_images(scope, plan, actions);
+    let mut due = new_images(scope, plan, actions, method);
     due.retain(|key| {
-        data(scope, plan).ok().is_none_or(|(_, ties)| ties.needs_snapshot(key, snapshot_for))
+        data(scope, plan, method)
+            .ok()
+            .is_none_or(|(_, ties)| ties.needs_snapshot(key, snapshot_for))
     });
     due
 }
@@ -95,9 +139,10 @@ pub fn due(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
 /// Returns the compose services to which `actions` give another image, if this run takes snapshots.
 /// Left out are those that the configuration exempts, and those whose data an earlier run has
 /// already copied for this change.
-pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Keys {
+pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action], method: Method) -> Keys {
+    let is_wanted = plan.snapshot.is_possible && scope.service.takes_snapshots(method);
     let wanted = actions.iter().filter(|action| {
-        plan.snapshot.is_wanted
+        is_wanted
             && action.makes()
             && !plan.snapshot.already_copied.contains(&action.key())
             && !scope.service.for_compose_service(&action.compose_service).is_exempt_from_snapshots
@@ -133,8 +178,8 @@ fn acted_on(actions: &[Action]) -> Keys {
 }
 
 /// Scans the data that the `due` compose services are tied to, once in a run.
-fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Problem> {
-    let ((listed, ties), own) = (data(scope, plan)?, plan.members(scope)?.keys);
+fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys, method: Method) -> Result<DataScan, Problem> {
+    let ((listed, ties), own) = (data(scope, plan, method)?, plan.members(scope)?.keys);
     let places = ties.group_of(due).places;
     let mut listed = listed.clone();
     listed.retain(|place, _| places.contains(place));
@@ -155,8 +200,11 @@ fn scan(scope: RunScope<'_>, plan: &Plan, due: &Keys) -> Result<DataScan, Proble
         }
     }
     let earlier = &plan.observation.record.data;
-    let mut scans = plan.snapshot.scans.borrow_mut();
-    scans.entry(places).or_insert_with(|| scanner(scope, plan).scan(&listed, earlier, &own)).clone()
+    let mut scans = plan.snapshot.survey(method).scans.borrow_mut();
+    scans
+        .entry(places)
+        .or_insert_with(|| scanner(scope, plan, method).scan(&listed, earlier, &own))
+        .clone()
 }
 
 /// Returns the group around the data that is really copied. No container stops for data that the
@@ -167,17 +215,18 @@ fn copied_group(ties: &DataTies, scan: &DataScan) -> DataGroup {
 }
 
 /// Finds a tie from a group to something that would not be restored with it, such as a database of
-/// another stack. This matters only under `snapshot: true`: data that a person has listed by name
+/// another stack. This matters only without a list: data that a person has listed by name
 /// may be restored alone.
 pub fn outside_tie(
     scope: RunScope<'_>,
     plan: &Plan,
     group: &DataGroup,
+    method: Method,
 ) -> Result<Option<OutsideTie>, Problem> {
-    if !scope.service.snapshots_all_data() {
+    if !scope.service.snapshots_all_data(method) {
         return Ok(None);
     }
-    let (listed, ties) = data(scope, plan)?;
+    let (listed, ties) = data(scope, plan, method)?;
     let is_named = |place| listed.get(place).is_some_and(|it| it.origin == Origin::Named);
     if group.places.iter().all(is_named) {
         return Ok(None);
@@ -185,8 +234,8 @@ pub fn outside_tie(
     // A group that was made from the record has only the data that was copied, so it is widened to
     // all data of its members.
     let group = &ties.group_of(&group.members);
-    Outside { state: &scope.cx.state, all_members: &plan.members(scope)?, listed, ties, group }
-        .tie()
+    let all_members = &plan.members(scope)?;
+    Outside { state: &scope.cx.state, all_members, listed, ties, group, method }.tie()
 }
 
 impl SnapshotPlan {
@@ -198,28 +247,18 @@ impl SnapshotPlan {
         scope: RunScope<'_>,
         plan: &Plan,
         actions: &[Action],
+        method: Method,
     ) -> Result<Option<SnapshotPlan>, Problem> {
-        let due = due(scope, plan, actions);
+        let due = due(scope, plan, actions, method);
         if due.is_empty() {
             return Ok(None);
         }
-        let ((_, ties), scan) = (data(scope, plan)?, scan(scope, plan, &due)?);
+        let ((_, ties), scan) = (data(scope, plan, method)?, scan(scope, plan, &due, method)?);
         let group =
             if scan.left_out.is_empty() { ties.group_of(&due) } else { copied_group(ties, &scan) };
         // There is nothing to copy: no data exists, or a first start finds only empty folders.
         if scan.parts.iter().all(|part| plan.snapshot.is_first_start && part.is_empty()) {
             return Ok(None);
-        }
-        // Stopping containers needs enough healthy peer hosts. Ask the gate, which checks that,
-        // about the restarts that the snapshot would cause.
-        let (stopping, mut stops) = (plan.to_stop(scope, ties, &group.members), Vec::new());
-        restarts(&mut stops, &stopping);
-        plan.gate(scope).check(&mut stops, &plan.observation)?;
-        if let Some(refused) = stops.into_iter().find(|action| action.reason == Reason::Refused) {
-            return Err(impossible(
-                refused.detail,
-                "check the other hosts; the next run asks again",
-            ));
         }
         let changing = actions.iter().filter(|action| {
             action.step == Step::Remove || action.makes() && changes_image(plan, action)
@@ -230,14 +269,30 @@ impl SnapshotPlan {
         let (mut outside_ties, mut unchecked) = (BTreeMap::new(), group.places.clone());
         while let Some(place) = unchecked.pop_first() {
             let tied = ties.group_of(&ties.owners(&[place.clone()].into()));
-            outside_ties.extend(outside_tie(scope, plan, &tied)?.map(|tie| (place, tie)));
+            outside_ties.extend(outside_tie(scope, plan, &tied, method)?.map(|tie| (place, tie)));
             unchecked = &unchecked - &tied.places;
         }
-        let (ties, held) = (ties.clone(), Keys::new());
+        let (ties, stopping, held) = (ties.clone(), Vec::new(), Keys::new());
         let mut snapshot =
-            SnapshotPlan { scan, ties, group, changed, stopping, held, outside_ties };
-        snapshot.held = snapshot.to_hold(scope, plan, actions)?;
+            SnapshotPlan { method, scan, ties, group, changed, stopping, held, outside_ties };
+        if method == Method::Stopped {
+            snapshot.stopping = snapshot.to_stop(scope, plan)?;
+            snapshot.held = snapshot.to_hold(scope, plan, actions)?;
+        }
         Ok(Some(snapshot))
+    }
+
+    /// Chooses the containers that stop. That needs enough healthy peer hosts, so the gate is asked
+    /// about their restarts.
+    fn to_stop(&self, scope: RunScope<'_>, plan: &Plan) -> Result<Vec<Container>, Problem> {
+        let (stopping, mut stops) =
+            (plan.to_stop(scope, &self.ties, &self.group.members), Vec::new());
+        restarts(&mut stops, &stopping);
+        plan.gate(scope).check(&mut stops, &plan.observation)?;
+        let refused = stops.into_iter().find(|action| action.reason == Reason::Refused);
+        refused.map_or(Ok(stopping), |refused| {
+            Err(impossible(refused.detail, "check the other hosts; the next run asks again"))
+        })
     }
 
     /// Chooses the clients that stay down until the change is judged, so that their writes cannot
@@ -265,7 +320,7 @@ impl SnapshotPlan {
         Ok(held)
     }
 
-    /// Returns true if `snapshot: true` has left out some data of a group, or the group is tied
+    /// Returns true if renew has left out some data of a group, or the group is tied
     /// to something outside. renew then restores none of its data by itself.
     pub fn is_partial(&self, group: &DataGroup) -> bool {
         group.places.iter().any(|place| {
@@ -306,9 +361,10 @@ pub fn names<'k>(keys: impl IntoIterator<Item = &'k ServiceKey>) -> String {
 /// Returns the compose services whose change needs a snapshot that cannot be taken, each with the
 /// obstacle. A first start is never blocked.
 pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked {
-    let obstacle =
-        SnapshotPlan::of(scope, plan, actions).err().filter(|_| !plan.snapshot.is_first_start);
-    due(scope, plan, actions)
+    let obstacle = SnapshotPlan::of(scope, plan, actions, Method::Stopped)
+        .err()
+        .filter(|_| !plan.snapshot.is_first_start);
+    due(scope, plan, actions, Method::Stopped)
         .into_iter()
         .filter_map(|key| Some((key, obstacle.clone()?)))
         .into_map()
@@ -317,8 +373,8 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Blocked 
 /// Finds a job, such as a migration, that is running on the data of which `actions` need a
 /// snapshot. Stopping the job would make it begin anew.
 pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Option<Container> {
-    let due = Some(due(scope, plan, actions)).filter(|due| !due.is_empty())?;
-    let (_, ties) = data(scope, plan).ok()?;
+    let due = Some(due(scope, plan, actions, Method::Stopped)).filter(|due| !due.is_empty())?;
+    let (_, ties) = data(scope, plan, Method::Stopped).ok()?;
     // Finds a job that the snapshot would stop, and that the change does not touch anyway.
     let find_in = |group: DataGroup| {
         let mut stopping = plan.to_stop(scope, ties, &group.members).into_iter();
@@ -329,7 +385,7 @@ pub fn running_job(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> Opti
     let job = find_in(ties.group_of(&due))?;
     // The data is scanned only once there is such a job. If the scan leaves data out, fewer
     // containers stop, and the job may not be among them.
-    match scan(scope, plan, &due) {
+    match scan(scope, plan, &due, Method::Stopped) {
         Ok(scan) if !scan.left_out.is_empty() => find_in(copied_group(ties, &scan)),
         _ => Some(job),
     }

@@ -6,6 +6,7 @@
 //! after `renew rollback` keeps the settings of its release.
 
 use crate::config::Service;
+use crate::decide::snapshots::Method;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::Stacks;
@@ -103,8 +104,9 @@ pub fn note(scope: RunScope<'_>, record: &Record) -> Option<String> {
     let in_git = (latest != released).then(|| scope.configured.with_settings(latest))?;
     let in_effect = scope.service;
     // Name a dropped entry of `snapshot`, or else the dropped snapshot of all data.
-    let all =
-        (in_effect.snapshots_all_data() && !in_git.snapshots_all_data()).then_some("all data");
+    let all = (in_effect.snapshots_all_data(Method::Stopped)
+        && !in_git.snapshots_all_data(Method::Stopped))
+    .then_some("all data");
     let mut entries = in_effect.snapshot.data.iter().map(String::as_str);
     let dropped =
         entries.find(|entry| !in_git.snapshot.data.iter().any(|it| it == entry)).or(all)?;

@@ -75,9 +75,11 @@ impl Neighbourhood<'_> {
                     return Ok(Some(Outsider::Gateway(*gateway)));
                 }
                 // The unknown addresses of a pool are explained if as many starts were missed
-                // there.
+                // there. One from before the snapshot is that of a container which has gone.
                 let inside = within(pool, &unknown);
-                if inside.len() <= self.missed_starts(&network.name, pool)? {
+                let new =
+                    inside.iter().filter(|it| !self.traffic.is_earlier_peer(&container.id, it));
+                if new.count() <= self.missed_starts(&network.name, pool)? {
                     unknown = &unknown - &inside;
                 }
             }

@@ -25,6 +25,15 @@ pub(crate) fn connected_by_ipv6(container: &str, pid: i32) -> BTreeSet<IpAddr> {
         .collect()
 }
 
+/// The number of packets that a container has sent to others (`/proc/net/dev`).
+pub(crate) fn packets_sent(container: &str, pid: i32) -> Option<u64> {
+    let entries = table(container, pid, "dev")?;
+    let interfaces = entries.lines().filter_map(|line| line.split_once(':'));
+    let outer = interfaces.filter(|(name, _)| name.trim() != "lo");
+    // Eight figures on what it has received come first, and then the bytes that it has sent.
+    outer.map(|(_, figures)| figures.split_whitespace().nth(9)?.parse::<u64>().ok()).sum()
+}
+
 /// The other hosts that a container has called by TCP.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Calls {

@@ -1,6 +1,7 @@
-//! The routes with a `snapshot`: a volume and a folder, which `web` writes and `db` mounts too.
+//! The routes with snapshots: a volume and a folder, which `web` writes and `db` mounts too.
 //!
-//! Each release of `web` adds a file with its number to both places, and the test adds one before each point.
+//! Each release of `web` renames a file with its number in both places, and the test writes to them before each
+//! point.
 //! So neither a restart of the old version nor an older snapshot can pass for a restore.
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use serde_json::Value;
 
 use super::rest::walk;
 use super::{Push, World, image};
+use crate::chaos::point::Route;
 use crate::support::text;
 
 /// `web` has no restart policy, so after an exit with 0 it would pass for a one-shot that has completed.
@@ -28,7 +30,7 @@ services:
     image: IMAGES/web:TAG
     network_mode: none
     environment: {TOKEN: \"${TOKEN}\", RELEASE: \"TURN\"}
-    command: [sh, -c, \"trap 'exit 143' TERM; : >/vol/release-TURN; : >/data/release-TURN; busybox sync /data; THEN\"]
+    command: [sh, -c, \"trap 'exit 143' TERM; for at in /vol /data; do busybox mv $$at/due-TURN $$at/release-TURN || : >$$at/release-TURN; done; busybox sync /data; THEN\"]
     volumes: [\"./web.conf:/web.conf:ro\", \"./conf.d:/conf.d:ro\", \"vol:/vol\", \"./data:/data\"]
 volumes: {vol: {}}
 ";
@@ -37,12 +39,24 @@ volumes: {vol: {}}
 type Content = BTreeMap<PathBuf, String>;
 
 /// The data of `app`, as it was before the current point.
-#[derive(Default)]
 pub(super) struct Data {
+    pub is_live: bool,
     /// The folder of the volume, and `./data`.
     places: Vec<PathBuf>,
     /// What each of them held.
     old: Content,
+}
+
+impl Data {
+    pub fn on(route: Route) -> Data {
+        Data { is_live: route == Route::Live, places: Vec::new(), old: Content::new() }
+    }
+
+    /// The folder of the copies of a place. A live one lies outside the working `tree`.
+    fn store(&self, place: &Path, tree: &Path) -> PathBuf {
+        let beside = if self.is_live && place.starts_with(tree) { tree } else { place };
+        beside.with_file_name(".renew-data")
+    }
 }
 
 impl World {
@@ -64,7 +78,7 @@ impl World {
             let volume =
                 self.sandbox.docker(["volume", "inspect", "-f", "{{.Mountpoint}}", &volume]);
             data.places = vec![volume.into(), self.sandbox.host.join("data")];
-            let stores = data.places.iter().map(|place| place.with_file_name(".renew-data"));
+            let stores = data.places.iter().map(|place| data.store(place, &self.sandbox.host));
             let parents = data.places.iter().filter_map(|place| place.parent().map(Path::to_owned));
             self.traps.limit_to(stores.chain(parents));
         }
@@ -72,6 +86,7 @@ impl World {
             fs::create_dir_all(place.join("table")).expect("a folder");
             let rows = format!("written before commit {}\n", self.pushes + 1);
             fs::write(place.join("table/rows"), rows).expect("a file");
+            fs::write(place.join(format!("due-{}", self.pushes + 1)), "").expect("a file");
         }
         data.old = content(&data.places[0]);
     }
@@ -79,6 +94,7 @@ impl World {
     /// What a place holds once the latest commit has run on it.
     fn migrated(&self, data: &Data) -> Content {
         let mut new = data.old.clone();
+        new.remove(Path::new(&format!("due-{}", self.pushes)));
         new.insert(format!("release-{}", self.pushes).into(), String::new());
         new
     }
@@ -126,13 +142,13 @@ impl World {
         // A container that outlived an exchange would still have the other folder.
         let db = format!("{}-db-1", self.sandbox.id);
         let seen = self.sandbox.docker(["exec", &db, "sh", "-c", "echo /vol/* /data/*"]);
-        let marks = seen.split(' ').filter(|it| it.ends_with(&format!("-{}", self.pushes)));
+        let marks = seen.split(' ').filter(|it| it.ends_with(&format!("release-{}", self.pushes)));
         if marks.count() != if self.current == self.pushes { 2 } else { 0 } {
             return Err(format!("db sees {seen}, not {live:?}"));
         }
         let listed = self.listed_copies();
         for place in &data.places {
-            let store = place.with_file_name(".renew-data");
+            let store = data.store(place, &self.sandbox.host);
             let keeps = |one: &Value| {
                 let path = Path::new(text(one, "/path"));
                 one["kind"] == kind && path.starts_with(&store) && content(path) == other
@@ -169,7 +185,7 @@ fn only_listed_copies_lie_in(store: &Path, listed: &[Value]) -> Result<(), Strin
     let mut left = Vec::new();
     walk(store, &mut |path| {
         let is_known = copies.iter().any(|copy| path.starts_with(copy) || copy.starts_with(path));
-        if !is_known && path != store.join(".gitignore") {
+        if !is_known && [".gitignore", "CACHEDIR.TAG"].iter().all(|it| path != store.join(it)) {
             left.push(path.to_owned());
         }
     });
