@@ -1,5 +1,6 @@
 //! The copy of a snapshot against `cp -a` and a sync, in turn: on the disk of the sandbox, and on file systems
-//! with reflinks. renew's time runs from the stop of the container to the end of its last `sync`.
+//! with reflinks. renew's time runs from the stop of the container to the end of its last `sync`. A live
+//! snapshot is measured by what it adds to the outage.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -25,6 +26,7 @@ const STACK: &str =
 const SYNC: &str = "#!/bin/sh\n/bin/sync \"$@\" && date +%s%N >'ROOT/synced'\n";
 
 pub fn measure(table: &mut Table) {
+    measure_live(table);
     for kind in [None, Some("xfs"), Some("btrfs")] {
         let Some(mut sandbox) = memory::sandbox() else { return };
         let disk = sandbox.root().join("disk");
@@ -42,6 +44,32 @@ pub fn measure(table: &mut Table) {
         table.row("  renew sync", ours, None);
         table.ratio("  times by hand", medians.0, medians.1, Some(BUDGET));
     }
+}
+
+fn measure_live(table: &mut Table) {
+    let Some(sandbox) = memory::sandbox() else { return };
+    by_hand(&sandbox, sandbox.root(), FILL);
+    let stack = STACK.replace("DATA", &sandbox.root().join("data").display().to_string());
+    let deploy = |tag: usize, settings: &str| {
+        sandbox.publish(&format!("web:{tag}"));
+        let stack = stack.replace("TAG", &tag.to_string()) + settings;
+        sandbox.commit(&[("compose.yaml", &stack)], "Another version");
+        by_hand(&sandbox, sandbox.root(), "sync -f .");
+        sandbox.renew(["sync"]).expect(0);
+    };
+    let outage = |tag: usize, settings: &str| {
+        let (old, began) = (sandbox.ids()["web"][0].clone(), now());
+        deploy(tag, settings);
+        first(&sandbox, "start", &sandbox.ids()["web"][0], began)
+            - first(&sandbox, "stop", &old, began)
+    };
+    deploy(0, "");
+    let round = |n| (outage(2 * n, ""), outage(2 * n + 1, "x-renew: {snapshot: false}\n"));
+    let (with, without): (Vec<_>, Vec<_>) = (1..=ROUNDS).map(round).unzip();
+    let medians = (middle(&with), middle(&without));
+    table.row("outage of a bump beside 500 MB: no snapshot".to_owned(), without, None);
+    table.row("  with a live snapshot", with, Some(medians.1 + Duration::from_secs(2)));
+    table.ratio("  times that", medians.0, medians.1, None);
 }
 
 /// Returns the times of renew, and those by hand.
@@ -69,20 +97,20 @@ fn compare(sandbox: &Sandbox, disk: &Path) -> (Vec<Duration>, Vec<Duration>) {
         deploy(tag);
         let synced = fs::read_to_string(sandbox.root().join("synced")).expect("a snapshot");
         (
-            nanos(&synced) - stopped(sandbox, &old, began),
+            nanos(&synced) - first(sandbox, "stop", &old, began),
             timed(|| by_hand(sandbox, disk, BY_HAND)).0,
         )
     };
     (1..=ROUNDS).map(round).unzip()
 }
 
-/// When the engine first reported the end of a container.
-fn stopped(sandbox: &Sandbox, id: &str, since: Duration) -> Duration {
+/// When the engine first reported an `event` of a container.
+fn first(sandbox: &Sandbox, event: &str, id: &str, since: Duration) -> Duration {
     let [since, until] = [since, now()].map(|time| format!("{:.3}", time.as_secs_f64()));
     let (span, container) = (["--since", &since, "--until", &until], format!("container={id}"));
-    let filters = ["-f", &container, "-f", "event=stop", "--format", "{{.TimeNano}}"];
+    let filters = ["-f", &container, "-f", &format!("event={event}"), "--format", "{{.TimeNano}}"];
     let events = sandbox.docker(["events"].into_iter().chain(span).chain(filters));
-    nanos(events.lines().next().expect("a stop"))
+    nanos(events.lines().next().expect("an event"))
 }
 
 fn now() -> Duration {
