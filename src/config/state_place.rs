@@ -147,7 +147,7 @@ fn own_folder() -> PathBuf {
     }
     let is_own =
         |home: &PathBuf| home.is_absolute() && home.metadata().is_ok_and(|it| it.uid() == user);
-    let home = env::var("HOME").map(PathBuf::from).filter(is_own);
+    let home = env::text("HOME").map(PathBuf::from).filter(is_own);
     let home = home.or_else(|| Some(env::account(user)?.home).filter(is_own));
     home.map_or_else(|| OF_ROOT.into(), |home| normal(&home).join(OF_USER))
 }

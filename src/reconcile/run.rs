@@ -152,8 +152,6 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         // 12. Apply
         Stage::Apply(phases) => {
             restarts::apply(phases, scope, plan, record, applied, report)?;
-            // No new image has started on the data of these, so they are not needed.
-            applied.pending_snapshots.clear();
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify

@@ -440,7 +440,7 @@ impl<'a> Resolver<'a> {
         }
         let Revision { commit, listing, .. } = &self.revision;
         let listing = listing.as_ref().or(self.memory.listing.get());
-        let (git, temp, state_dir) = (self.git, &self.temp, &self.state_in_tree());
+        let (git, temp, state_dir) = (self.git, &self.temp, &state_paths::state_in_tree(self));
         let formerly_tracked =
             HostContent::of(git, self.revision.formerly_tracked, &self.untracked_earlier)?;
         let export = self.with_repair(&mut || {

@@ -259,6 +259,8 @@ impl Applying {
                 self.run_waves(scope, plan, record, applied, report)
             })?
         };
+        // No new image has started on the data of the snapshots that still wait.
+        applied.pending_snapshots.retain(|_| self.part != Part::Change);
         // The waves are over. Note which actions they have left for a later run, and observe the
         // result.
         for action in self.todo.actions.drain(..) {

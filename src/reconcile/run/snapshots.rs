@@ -1,7 +1,8 @@
 //! What several steps of a run need to know about snapshots, the copies of users' data that are
 //! taken before an image changes.
 //!
-//! `snapshot_need` plans a snapshot, and `forecast` describes it for `renew plan`. After a failure,
+//! `snapshot_need` plans a snapshot, which `forecast` describes for `renew plan` and `entries` for the
+//! record. After a failure,
 //! `data_rollback` decides whether it may be restored, with facts from `since_snapshot`.
 //! `data_record` keeps the list of snapshots in the service's state file up to date, and `data_report`
 //! says what became of the data.
@@ -9,6 +10,7 @@
 pub mod data_record;
 pub mod data_report;
 pub mod data_rollback;
+pub mod entries;
 pub mod forecast;
 pub mod since_snapshot;
 pub mod snapshot_need;

@@ -2,15 +2,16 @@
 //! free without them. Nobody has asked for them, so they must not fill a disk.
 //!
 //! The oldest give way, whichever service has them. Those that may still be needed never do
-//! (`Record::needs`), and neither do those of a service whose lock another run has.
+//! (`is_needed`), and neither do those of a service whose lock another run has.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
 use super::{announce_deletion, delete_unused};
 use crate::reconcile::context::Context;
-use crate::state::{CopyStage, DataCopy, Record};
+use crate::state::{CopyStage, DataCopy, Probation, Record};
 use crate::sys::disk::folders::device;
 use crate::sys::disk::fs::free_bytes;
 
@@ -58,7 +59,7 @@ impl Quota {
                 self.used += if device(&copy.place) == self.disk { copy.bytes } else { 0 };
             } else if device(&copy.path) == self.disk {
                 (self.used, written) = (self.used + copy.bytes, written + copy.bytes);
-                let is_spare = !record.needs(copy, now);
+                let is_spare = !is_needed(record, copy, now);
                 self.spare.extend(is_spare.then(|| (service.to_owned(), copy.clone())));
             }
         }
@@ -114,7 +115,7 @@ impl Quota {
     ) -> (u64, Vec<String>) {
         let (mut freed, mut notes) = (0, Vec::new());
         // Another run may have failed since the record was read.
-        if record.needs(oldest, cx.clients.clock.now()) {
+        if is_needed(record, oldest, cx.clients.clock.now()) {
             return (freed, notes);
         }
         for copy in record.data.copies.iter_mut().filter(|copy| copy.is_beside(oldest)) {
@@ -124,6 +125,26 @@ impl Quota {
         }
         (freed, notes)
     }
+}
+
+/// Returns true if a copy must not give way to others: it is data that was set aside, or a part of
+/// the snapshot of a change that is under way, has failed or is on probation.
+pub fn is_needed(record: &Record, copy: &DataCopy, now: DateTime<Utc>) -> bool {
+    let probation = record.probation.iter().filter(|it| now < it.until);
+    let on_probation = BTreeSet::from_iter(probation.flat_map(Probation::keys));
+    let is_wanted = |part: &DataCopy| {
+        let mut later = record.data.listed().filter(|it| it.is_snapshot() && it.taken > part.taken);
+        let is_newest = later.all(|it| it.place != part.place);
+        part.writers.iter().any(|(key, _)| {
+            let failure = record.last_quarantine(key).filter(|it| it.since > part.taken);
+            let has_failed = failure.is_some() || record.attempt(key).is_some();
+            has_failed && (is_newest || part.release == record.release)
+                || is_newest && on_probation.contains(key)
+        })
+    };
+    copy.stage != CopyStage::Kept
+        || record.order.is_some()
+        || record.data.copies.iter().filter(|it| it.is_beside(copy)).any(is_wanted)
 }
 
 /// Lets live snapshots give way on the disks that have filled since. All do on the disk that is `full`.

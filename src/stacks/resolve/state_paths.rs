@@ -6,17 +6,15 @@ use super::Resolver;
 use crate::config::state_place::{self, StatePlace};
 use crate::sys::disk::fs::real;
 
-impl Resolver<'_> {
-    /// The path by which the working tree reaches the state, which no export may have.
-    pub(super) fn state_in_tree(&self) -> PathBuf {
-        self.link_to_state().unwrap_or_else(|| self.state_dir.clone())
-    }
+/// The path by which the working tree reaches the state, which no export may have.
+pub(super) fn state_in_tree(resolver: &Resolver<'_>) -> PathBuf {
+    link_to_state(resolver).unwrap_or_else(|| resolver.state_dir.clone())
+}
 
-    /// `.renew` in the working tree, if it leads to the state, or would once a run has restored it.
-    pub(super) fn link_to_state(&self) -> Option<PathBuf> {
-        let dir = self.git.top().join(self.git.base());
-        let link = dir.join(state_place::LINK);
-        let is_default = StatePlace::of(&dir).is_named_after_tree(&self.state_dir);
-        (is_default || real(&link) == real(&self.state_dir)).then_some(link)
-    }
+/// `.renew` in the working tree, if it leads to the state, or would once a run has restored it.
+pub(super) fn link_to_state(resolver: &Resolver<'_>) -> Option<PathBuf> {
+    let dir = resolver.git.top().join(resolver.git.base());
+    let link = dir.join(state_place::LINK);
+    let is_default = StatePlace::of(&dir).is_named_after_tree(&resolver.state_dir);
+    (is_default || real(&link) == real(&resolver.state_dir)).then_some(link)
 }

@@ -1,13 +1,10 @@
-//! Chooses the snapshots that go back with a release, and those that must be kept for that.
+//! Chooses the snapshots that go back with a release. Reads no file.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use chrono::{DateTime, Utc};
-
 use crate::decide::plan::ServiceKey;
-use crate::state::record::quarantine::Probation;
-use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release};
+use crate::state::{DataCopy, DataRecord, Record, Release};
 
 impl DataRecord {
     /// The snapshots of data that a release has written, each with all its parts: the best for each place.
@@ -53,29 +50,6 @@ impl DataRecord {
         others.retain(|parts| current.release == release.id || parts.iter().any(has_failed));
         others.dedup_by_key(|parts| parts[0].release);
         others.concat()
-    }
-}
-
-impl Record {
-    /// Returns true if a copy must not give way to others: it is data that was set aside, or a part of
-    /// the snapshot of a change that is under way, has failed or is on probation.
-    pub(crate) fn needs(&self, copy: &DataCopy, now: DateTime<Utc>) -> bool {
-        let probation = self.probation.iter().filter(|it| now < it.until);
-        let on_probation = BTreeSet::from_iter(probation.flat_map(Probation::keys));
-        let is_needed = |part: &DataCopy| {
-            let mut later =
-                self.data.listed().filter(|it| it.is_snapshot() && it.taken > part.taken);
-            let is_newest = later.all(|it| it.place != part.place);
-            part.writers.iter().any(|(key, _)| {
-                let failure = self.last_quarantine(key).filter(|it| it.since > part.taken);
-                let has_failed = failure.is_some() || self.attempt(key).is_some();
-                has_failed && (is_newest || part.release == self.release)
-                    || is_newest && on_probation.contains(key)
-            })
-        };
-        copy.stage != CopyStage::Kept
-            || self.order.is_some()
-            || self.data.copies.iter().filter(|it| it.is_beside(copy)).any(is_needed)
     }
 }
 

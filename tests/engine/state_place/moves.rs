@@ -148,7 +148,7 @@ fn no_user_starts_a_second_state_beside_that_of_another() {
     let Some(sandbox) = open().filter(|_| needs::programs(&["setpriv"])) else { return };
     sandbox.amend_config(|config| config["services"][0]["hosts"] = json!(["elsewhere"]));
     // The home is so deep that a socket in the state would have too long a path.
-    let prepare = r#"home=$PWD/home/a-home-with-a-name-that-is-long-enough-for-this-purpose
+    let prepare = r#"home=$PWD/a-home-with-a-name-that-is-long-enough-for-this-purpose
         mkdir -p $home; cp "$1" bin/renew; chmod 755 .; chown -R 54321 $home SANDBOX remote.git
         user="env HOME=$home setpriv --reuid 54321 --regid 54321 --clear-groups bin/renew -c renew.json""#;
     let as_both = |script: &str| shell(&sandbox, &format!("{prepare}\n{script}"));

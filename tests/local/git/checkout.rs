@@ -194,11 +194,11 @@ fn more_paths_than_fit_a_command_line_are_checked_out() {
 
 #[test]
 fn a_linked_working_tree_follows() {
-    let world = World::with(&[("a", "1")]);
+    let mut world = World::with(&[("a", "1")]);
     let linked = world.root.path().join("linked");
     world.git(&world.host, &["checkout", "-q", "--detach"]);
     world.git(&world.host, &["worktree", "add", "-q", "../linked", "main"]);
-    let world = World { host: linked, ..world };
+    world.host = linked;
     world.publish(&[("a", "2")]);
     world.settle();
     assert_eq!(world.read("a"), "2");

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::snapshot::entries;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
@@ -22,6 +21,7 @@ use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::{Applied, PendingSnapshot};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::snapshots::entries::entries;
 use crate::reconcile::run::snapshots::forecast;
 use crate::reconcile::run::snapshots::snapshot_need::{SnapshotPlan, due};
 use crate::reconcile::snapshots::copy::{self, failed};
@@ -269,7 +269,7 @@ fn skipped(why: &str) -> Problem {
         "write `snapshot` for this stack: a list stops it for a copy, `false` takes none";
     Problem::engine(
         Cause::SnapshotSkipped,
-        format!("{why}; the change goes on without"),
+        format!("{why}; the change goes on without a copy of that"),
         resolution,
     )
 }

@@ -16,7 +16,7 @@ use crate::decide::answers::Phase;
 use crate::decide::needs::Keys;
 use crate::decide::plan::Action;
 use crate::decide::snapshots::Method;
-use crate::docker::engine::{Container, State};
+use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::apply::vacate;
@@ -26,15 +26,15 @@ use crate::reconcile::run::admit::blocked;
 use crate::reconcile::run::applied::{Applied, DataStop};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::reconcile::run::snapshots::entries::entries;
 use crate::reconcile::run::snapshots::snapshot_need::{
-    SnapshotPlan, due, running_job, uncopied, without_snapshot,
+    SnapshotPlan, due, running_job, without_snapshot,
 };
 use crate::reconcile::run::snapshots::{data_record, forecast};
 use crate::reconcile::snapshots::copy::Copying;
-use crate::reconcile::snapshots::members::is_of_release;
 use crate::reconcile::snapshots::traffic::Traffic;
-use crate::reconcile::snapshots::{copy, delete_unused, impossible};
-use crate::state::{CopyStage, DataCopy, Record};
+use crate::reconcile::snapshots::{delete_unused, impossible};
+use crate::state::CopyStage;
 use crate::wait::{Halt, Resumable};
 
 /// The state of the step.
@@ -180,42 +180,6 @@ fn prepare(
     new_record.data.held.clone_from(&snapshot.held);
     record.replace(new_record)?;
     Copying::prepare(copies, &scope.cx.state.running(scope.name()))
-}
-
-/// The record's entries for the snapshot, one for each copied folder, with the images that wrote
-/// its data.
-pub(super) fn entries(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    snapshot: &SnapshotPlan,
-    record: &Record,
-) -> Result<Vec<DataCopy>, Problem> {
-    let SnapshotPlan { scan, ties, group, .. } = snapshot;
-    let members = plan.members(scope)?;
-    let now = scope.now();
-    let mut users =
-        plan.observation.containers.iter().filter(|it| group.members.contains(&it.key()));
-    // If a failed version has run on this data, the current release may not be able to read it.
-    let after_failure = users.any(|it| {
-        let is_unverified = record.attempt(&it.key()).is_some() && !is_of_release(record, it);
-        it.state == State::Restarting || (is_unverified && it.state != State::Created)
-    });
-    // Each entry also names the data of the same owners and clients that the snapshot leaves out.
-    let uncopied = uncopied(scope, plan, snapshot)?;
-    let mut copies = Vec::new();
-    for part in &scan.parts {
-        let tied = ties.group_of(&ties.owners(&[part.place.clone()].into()));
-        let left_out = uncopied.iter().filter(|(_, users)| !users.is_disjoint(&tied.members));
-        copies.push(DataCopy {
-            after_failure,
-            writers: members.writers(&tied.members, record),
-            left_out: left_out.map(|(name, _)| name.clone()).collect(),
-            is_partial: snapshot.is_partial(&tied),
-            is_live: snapshot.method == Method::Live,
-            ..copy::plan(part, record.release, now)
-        });
-    }
-    Ok(copies)
 }
 
 /// Stops the clients and owners.

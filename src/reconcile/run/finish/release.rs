@@ -87,12 +87,8 @@ pub fn store(
     // service has arrived at the target commit. They also do if the service is at rest, with
     // nothing to change, even while no window is open; but not in an inner run, which is a rollback
     // or a repair during a build. A service without a release always takes them.
-    let is_at_rest = !actions.iter().any(|it| it.reason.is_pending())
-        && effective_versions.deferred_images().next().is_none()
-        && applied.tried.is_empty()
-        && unmoved.0.is_empty();
     if deployment.arrived && new.attempts.is_empty()
-        || is_at_rest && !scope.is_inner()
+        || is_at_rest(plan, applied, effective_versions) && !scope.is_inner()
         || !old.is_release()
     {
         new.settings.released.clone_from(&new.settings.latest);
@@ -152,6 +148,14 @@ pub fn store(
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// Returns true if the run had nothing to change, and nothing waits.
+fn is_at_rest(plan: &Plan, applied: &Applied, effective_versions: &Decision) -> bool {
+    !plan.actions.iter().any(|it| it.reason.is_pending())
+        && effective_versions.deferred_images().next().is_none()
+        && applied.tried.is_empty()
+        && applied.unmoved.0.is_empty()
 }
 
 /// Writes the `new` record, and then deletes the earlier releases, snapshots and decrypted files

@@ -171,7 +171,8 @@ pub fn expire(
     // A snapshot is kept as long as its release is. After that it is a "spare", and the newest
     // spare may stay for a week if its disk has room. Without a new release, no snapshot changes
     // sides.
-    let needed = new.data.copies.iter().filter(|it| it.is_live && new.needs(it, scope.now()));
+    let needed =
+        new.data.copies.iter().filter(|it| it.is_live && quota::is_needed(new, it, scope.now()));
     let needed = BTreeSet::from_iter(needed.map(|copy| copy.path.clone()));
     let is_kept = |copy: &DataCopy| match current == before_run.release {
         _ if copy.release == current || needed.contains(&copy.path) => true,

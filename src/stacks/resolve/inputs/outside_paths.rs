@@ -24,6 +24,7 @@ use crate::stacks::resolve::env_file::{BYTES_MAX, Env};
 use crate::stacks::resolve::export::{Export, needed};
 use crate::stacks::resolve::secrets::of_env_file;
 use crate::stacks::resolve::spec::StackSpec;
+use crate::stacks::resolve::state_paths::state_in_tree;
 use crate::stacks::resolve::unset_uses::has_alternative;
 use crate::state::Resolved;
 use crate::sys::container::Access;
@@ -54,7 +55,7 @@ impl Resolver<'_> {
         let NamedFiles { outside: mut reached, files } =
             self.with_scan(export, scope, |scan| scan.reached())?;
         // Note for each compose service the files that compose takes from the host, not the commit.
-        let (mut host_inputs, state) = (Reached::new(), self.state_in_tree());
+        let (mut host_inputs, state) = (Reached::new(), state_in_tree(self));
         for (file, users) in files {
             let Some(path) = export.host_input(&file, &state) else { continue };
             for user in users {
