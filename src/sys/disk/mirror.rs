@@ -28,7 +28,7 @@ use super::beneath::Beneath;
 use super::folders::{Limit, ONE_BY_ONE_MAX};
 use crate::sys::threads::cancel::Cancel;
 pub(crate) use divergence::{Divergence, divergence};
-use listing::{Listing, Stamp, has_reliable_times, is_gone};
+use listing::{Listing, Stamp, go_on, has_reliable_times, is_gone};
 use transfer::Transfer;
 
 /// The age from which a change is over, and a further one gets another time. Some file systems have
@@ -132,7 +132,15 @@ impl Mirror {
         }
         // Folders get their times and rights last, since filling them changes the one and needs the other.
         for (path, stamp) in others.into_iter().chain(folders.into_iter().rev()) {
-            let (has_differed, trust) = match transfer.entry(path, stamp) {
+            let is_known = self
+                .copied
+                .get(path)
+                .is_some_and(|it| it.stamp == *stamp && it.trust != Trust::Torn);
+            let done = match is_known && transfer.is_still_equal(path, stamp) {
+                true => Ok(false),
+                false => transfer.entry(path, stamp),
+            };
+            let (has_differed, trust) = match done {
                 Ok(wrote) if stamp.is_file() && !settled.contains(path) => {
                     (wrote, Trust::Unsettled)
                 }
@@ -140,9 +148,8 @@ impl Mirror {
                 Err(cause) if is_gone(&cause) => (true, Trust::Torn),
                 Err(cause) => return Err(about(&self.data.join(path), &cause)),
             };
-            let before = self.copied.insert(path.clone(), Copied { stamp: *stamp, trust });
-            if has_differed || before.is_none_or(|it| it.stamp != *stamp || it.trust == Trust::Torn)
-            {
+            self.copied.insert(path.clone(), Copied { stamp: *stamp, trust });
+            if has_differed || !is_known {
                 round = Round::Changed;
                 self.unflushed.extend((stamp.is_file() || stamp.is_folder()).then(|| path.clone()));
             }
@@ -187,10 +194,6 @@ fn flush(top: &Path, paths: &BTreeSet<PathBuf>, cancel: &Cancel) -> io::Result<(
         }
     }
     Ok(())
-}
-
-fn go_on(cancel: &Cancel) -> io::Result<()> {
-    if cancel.is_set() { Err(io::Error::other("the copy was given up")) } else { Ok(()) }
 }
 
 fn about(path: &Path, cause: &io::Error) -> io::Error {

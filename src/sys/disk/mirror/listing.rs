@@ -9,7 +9,6 @@ use std::{fs, io};
 use rustix::fs::FileType;
 use rustix::io::Errno;
 
-use super::go_on;
 use crate::sys::disk::folders::{BLOCK_BYTES, Limit};
 use crate::sys::threads::cancel::Cancel;
 
@@ -96,6 +95,11 @@ pub(super) fn list(top: &Path, limit: Limit, cancel: &Cancel) -> io::Result<List
         }
     }
     Ok(listing)
+}
+
+/// Fails once the work is cancelled.
+pub(super) fn go_on(cancel: &Cancel) -> io::Result<()> {
+    if cancel.is_set() { Err(io::Error::other("the copy was given up")) } else { Ok(()) }
 }
 
 /// Returns true for the error of a file that was removed, replaced or cut short while it was read.

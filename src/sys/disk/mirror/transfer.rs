@@ -19,8 +19,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::go_on;
-use super::listing::{Listing, Stamp};
+use super::listing::{Listing, Stamp, go_on};
 use crate::sys::disk::beneath::Beneath;
 use crate::sys::threads::cancel::Cancel;
 
@@ -63,6 +62,20 @@ impl<'a> Transfer<'a> {
             return Ok(());
         }
         fs::DirBuilder::new().mode(0o700).create(self.copy.join(path))
+    }
+
+    /// Returns true for a small file whose content is that of its copy. Most that are looked at again
+    /// are, and this takes a third of the system calls of `entry`.
+    pub fn is_still_equal(&mut self, path: &Path, stamp: &Stamp) -> bool {
+        let len = usize::try_from(stamp.len).unwrap_or(usize::MAX);
+        if !stamp.is_file() || stamp.n_links > 1 || len > CHUNK_BYTES || self.cancel.is_set() {
+            return false;
+        }
+        let files = [self.data.open(path), File::open(self.copy.join(path))];
+        let mut pairs = files.iter().zip(&mut self.buffers);
+        pairs.all(|(file, to)| {
+            file.as_ref().is_ok_and(|it| it.read_exact_at(&mut to[..len], 0).is_ok())
+        }) && self.buffers[0][..len] == self.buffers[1][..len]
     }
 
     /// Brings an entry up to date. Returns true if that changed the content of a file.
