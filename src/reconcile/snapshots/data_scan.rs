@@ -299,7 +299,7 @@ impl DataScanner<'_> {
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
-        Obstacles { cx: self.cx, stacks: self.stacks, probe: self.probe }
+        Obstacles { cx: self.cx, stacks: self.stacks, method: self.method, probe: self.probe }
     }
 
     /// Checks the space that the `parts` take against `snapshot_max_bytes`, and each disk against

@@ -13,8 +13,10 @@ use std::{fmt, io};
 use super::users::Users;
 use super::{impossible, places};
 use crate::config::{Mode, Service};
+use crate::decide::snapshots::Method;
 use crate::docker::engine::{Container, State};
 use crate::docker::own_container::require_exchange;
+use crate::git::EntryKind;
 use crate::git::objects::tree;
 use crate::problem::Problem;
 use crate::reconcile::context::Context;
@@ -33,6 +35,9 @@ pub const LEAVE_OUT: &str = "take it out of snapshot";
 pub const MOVE_OR_LEAVE_OUT: &str =
     "move the data to ext4, XFS or btrfs, or take it out of snapshot";
 
+/// The files by which people keep an empty folder in git. They keep no live snapshot from being taken.
+const PLACEHOLDERS: [&str; 3] = [".gitkeep", ".keep", ".gitignore"];
+
 /// The time limit of the probe of `cp`.
 const PROBE_DEADLINE: Duration = Duration::from_secs(60);
 
@@ -50,6 +55,7 @@ pub struct Obstacles<'a> {
     pub cx: &'a Context<'a>,
     /// Its stacks as git declares them.
     pub stacks: &'a Stacks,
+    pub method: Method,
     pub probe: Probe,
 }
 
@@ -173,8 +179,11 @@ impl Obstacles<'_> {
             place.strip_prefix(&top).ok().or(top.starts_with(place).then_some(Path::new("")));
         let Some(inside) = inside else { return Ok(()) };
         let listing = tree::list(self.cx.git, &self.cx.target.tree)?;
-        // A folder is listed before its content, so the last entry is never a folder.
-        listing.within(inside).last().map_or(Ok(()), |file| {
+        let is_placeholder = |path: &Path| {
+            self.method == Method::Live && PLACEHOLDERS.iter().any(|name| path.ends_with(name))
+        };
+        let mut files = listing.within(inside).filter(|it| it.kind != EntryKind::Folder);
+        files.find(|it| !is_placeholder(it.path.as_ref())).map_or(Ok(()), |file| {
             Err(impossible(
                 format!("{data} has files that are in git, such as {}", file.path),
                 "remove them from git, or keep the data in a folder of its own and name that",
