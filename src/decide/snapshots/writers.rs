@@ -194,6 +194,10 @@ pub(crate) enum Stays {
     Tied(OutsideTie),
     /// A person may have repaired it.
     Paused,
+    /// A person has stopped this compose service, and may be working on the data.
+    Stopped(ServiceKey),
+    /// A restore would replace this container, which has a database outside every mount.
+    Unmounted(String),
     /// This compose service has failed only by a port.
     Served(ServiceKey),
     Writer(Writer),
@@ -229,6 +233,13 @@ impl fmt::Display for Stays {
             Stays::Partial => f.write_str("the snapshot has only a part of it"),
             Stays::Tied(tie) => tie.fmt(f),
             Stays::Paused => f.write_str("the service was paused during the change"),
+            Stays::Stopped(key) => write!(f, "{} was stopped on purpose", key.service),
+            Stays::Unmounted(name) => {
+                write!(
+                    f,
+                    "a restore would delete the database that {name} keeps outside every mount"
+                )
+            }
             Stays::Served(key) => {
                 write!(f, "{} lacks only a port, and may have served on another", key.service)
             }

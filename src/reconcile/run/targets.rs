@@ -40,7 +40,7 @@ pub mod settled;
 pub mod started_by_hand;
 mod tied;
 mod unfinished;
-mod unmounted;
+pub mod unmounted;
 mod versions;
 pub mod waits;
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::shop::{Shop, client, db, migration, till, with, worker};
 use super::store::copies;
 use crate::change::asking::events;
-use crate::support::{Sandbox, needs, run, text};
+use crate::support::{Program, Sandbox, needs, run, text};
 
 /// A shop whose `web` works on any schema, so that its rollback succeeds on data that stays.
 fn tolerant(shop: &Shop, tag: &str) -> Value {
@@ -189,4 +189,41 @@ fn data_that_never_rests_gets_no_copy_and_the_change_says_so() {
         "{told}"
     );
     assert!(!shop.sandbox.root().join(".renew-data").exists());
+}
+
+#[test]
+fn the_data_stays_beside_a_stop_on_purpose_and_a_database_that_a_restore_would_delete() {
+    let Some(shop) = Shop::without_setting() else { return };
+    shop.sandbox.publish_program(Program::NotesOnSqlite, &["viewer:1"]);
+    let stack = |tag: &str| {
+        let web =
+            with(till(&format!("web:{tag}"), &["upgrade"]), json!({ "volumes": ["./data:/data"] }));
+        json!({ "web": web })
+    };
+    let viewer = "  viewer: {image: 'IMAGES/viewer:1', network_mode: none, restart: always, volumes: ['./data:/data']}\n";
+    shop.sandbox.commit(&[("viewer.yaml", &format!("services:\n{viewer}"))], "Add a viewer");
+    let deploy = |tag: &str, code| {
+        shop.push_with(&stack(tag), json!({ "include": ["viewer.yaml"] }));
+        shop.renew("sync").expect(code)
+    };
+    deploy("1", 0);
+    let viewer = shop.sandbox.ids()["viewer"][0].clone();
+    shop.sandbox.docker(["stop", &viewer]);
+    deploy("2-bad", 2).shows(&["the data stays as it is, because viewer was stopped on purpose"]);
+
+    shop.sandbox.docker(["start", &viewer]);
+    shop.sandbox.docker(["exec", &viewer, "sqlite3", "/users.db", "create table users (name)"]);
+    deploy("3-bad", 2).shows(&["a restore would delete the database that"]);
+    assert_eq!(shop.sandbox.ids()["viewer"], [viewer]);
+    shop.assert_data_stayed();
+}
+
+#[test]
+fn a_rollback_by_hand_names_the_newer_data_and_its_snapshot() {
+    let Some(shop) = Shop::without_setting() else { return };
+    for tag in ["1", "2"] {
+        shop.deploy(&json!({ "db": db("1"), "web": tolerant(&shop, tag) }), "changed");
+    }
+    let output = shop.renew("rollback app").expect(0).shows(&["the newer one may have written"]);
+    shop.follow_advice(&output, "--with-data").expect(0).shows(&["went back"]);
 }

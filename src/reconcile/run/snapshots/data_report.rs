@@ -66,12 +66,35 @@ pub fn add(
         report
             .notes
             .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
+    } else if matches!(record.order_stage(), Some(OrderStage::Begun(_))) && report.error.is_none() {
+        tell_of_newer_data(scope, record, applied, report);
     } else if report.error.is_some()
         && (has_failed || !applied.tried.is_empty())
         && !matches!(applied.data_stays, Some(Stays::Untouched))
     {
         tell_that_data_stays(scope, plan, record, applied, outcome, report);
     }
+}
+
+/// After `renew rollback` without the data, offers the snapshot of the release that has come back.
+fn tell_of_newer_data(
+    scope: RunScope<'_>,
+    record: &Record,
+    applied: &Applied,
+    report: &mut ServiceReport,
+) {
+    let (before, release) = (record.before_order(OrderStage::Open), Release::of(record));
+    let copies = record.data.going_back(&before, &release);
+    if copies.is_empty() || !applied.tried.iter().any(Action::makes) {
+        return;
+    }
+    let names = join_first(&Vec::from_iter(copies.iter().map(|it| it.of.clone())), ", ");
+    let message = format!(
+        "the old version runs on {names}, which the newer one may have written; `renew rollback {} --to {} --with-data` {REPLACES} its snapshot",
+        scope.name(),
+        release.id
+    );
+    report.warn(Problem::engine(Cause::DataStays, message, "check the data"));
 }
 
 /// Says why the data was not restored, and offers the command that would restore it.

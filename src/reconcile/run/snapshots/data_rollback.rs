@@ -16,15 +16,16 @@ use super::since_snapshot::with_neighbourhood;
 use super::snapshot_need::outside_tie;
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::DataGroup;
 use crate::decide::snapshots::writers::{
-    Contact, NO_PACKET, Proof, Ran, Silences, Stays, WriteSource, Writer,
+    Contact, NO_PACKET, OutsideTie, Proof, Ran, Silences, Stays, WriteSource, Writer,
 };
+use crate::decide::snapshots::{DataGroup, DataTies};
 use crate::events;
 use crate::problem::Problem;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::skipped_rollback::hindrance;
+use crate::reconcile::run::targets::unmounted::has_database;
 use crate::reconcile::snapshots::members::is_of_release;
 use crate::reconcile::snapshots::neighbours::takes_calls;
 use crate::reconcile::snapshots::traffic::may_listen;
@@ -103,20 +104,20 @@ pub fn find(
     let silent = since_snapshot::silent(scope, plan, &ties, &old, snapshot_at)?;
     ran.extend(old.into_iter().map(|key| (key, Ran::Old)));
     ran.retain(|key, _| !silent.contains(key));
-    let mut tie = None;
-    for method in BTreeSet::from_iter(fresh.iter().map(|copy| copy.method())) {
-        tie = tie.or(outside_tie(scope, plan, &group, method)?);
-    }
 
     // The data stays if it belongs with something that would not go back, if not all of it was
     // copied, if a person may have repaired it during a pause, or if the new version has served
     // users. Otherwise it goes back only if every writer but the failed version can be ruled out.
-    let verdict = if let Some(tie) = tie {
+    let mut verdict = if let Some(tie) = tie_of(scope, plan, &group, &fresh)? {
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
         Err(Stays::Partial)
     } else if was_paused(scope, snapshot_at)? {
         Err(Stays::Paused)
+    } else if let Some(key) =
+        group.members.iter().find(|it| plan.observation.observed.stopped.contains_key(it))
+    {
+        Err(Stays::Stopped(key.clone()))
     } else if let Some(key) = change.served.surely.intersection(&group.members).next() {
         Err(Stays::Served(key.clone()))
     } else {
@@ -124,6 +125,11 @@ pub fn find(
         let silences = ties.rule_out_writers(&since).map_err(Stays::Writer);
         silences.and_then(|it| keep_changed(&fresh, &mut copies).map(|()| it))
     };
+    if verdict.is_ok() {
+        let places = fresh.iter().filter(|it| copies.contains_key(&it.path)).map(|it| &*it.place);
+        let endangered = with_own_database(scope, plan, record, &ties, &Vec::from_iter(places))?;
+        verdict = endangered.map_or(verdict, |name| Err(Stays::Unmounted(name)));
+    }
     Ok(Some(DataRollback {
         copies,
         users: &group.members & change.changed,
@@ -133,6 +139,37 @@ pub fn find(
             all
         }),
     }))
+}
+
+/// Finds something that belongs with the `copies` of a group, and would not go back with them.
+fn tie_of(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    group: &DataGroup,
+    copies: &[&DataCopy],
+) -> Result<Option<OutsideTie>, Problem> {
+    let methods = BTreeSet::from_iter(copies.iter().map(|copy| copy.method()));
+    methods.into_iter().find_map(|it| outside_tie(scope, plan, group, it).transpose()).transpose()
+}
+
+/// Names a container of the release that a restore of these `places` would replace, and that has a
+/// database in its own layer.
+fn with_own_database(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    record: &Record,
+    ties: &DataTies,
+    places: &[&Path],
+) -> Result<Option<String>, Problem> {
+    let members = plan.members(scope)?;
+    let users = Users::of(members.engine, places, |key| members.keys.contains(key))?;
+    let replaced = ties.with_sidecars(&users.keys());
+    for container in replaced.iter().flat_map(|key| plan.observation.containers_of(key)) {
+        if is_of_release(record, container) && has_database(scope, record, container)? {
+            return Ok(Some(container.name.clone()));
+        }
+    }
+    Ok(None)
 }
 
 /// Drops the `chosen` parts of a live snapshot whose files are all as they were. Such data can only

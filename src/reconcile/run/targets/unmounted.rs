@@ -25,6 +25,7 @@ use crate::problem::Problem;
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::stack::Stacks;
+use crate::state::Record;
 
 /// The age up to which a search counts for its pass, which observes many times. A pull may take longer.
 const SEARCH_AGE_MAX: Duration = Duration::from_secs(60);
@@ -92,6 +93,22 @@ pub(super) fn enter(
         }
     }
     Ok(())
+}
+
+/// Returns true if a container has a database that may not be lost.
+///
+/// # Errors
+/// Fails if there is no engine.
+pub fn has_database(
+    scope: RunScope<'_>,
+    record: &Record,
+    container: &Container,
+) -> Result<bool, Problem> {
+    let known = record.pending.searched.get(&container.id.0).cloned().unwrap_or_default();
+    let found = databases_in(scope, container, known)?;
+    Ok(found
+        .iter()
+        .any(|it| !record.pending.disposable.contains(&it.fingerprint(&container.key()))))
 }
 
 /// The actions that git asks for and that may become due, in place of those that are.
