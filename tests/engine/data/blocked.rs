@@ -125,7 +125,7 @@ fn a_source_with_a_variable_is_found_also_if_the_change_moves_its_target() {
     sandbox.renew(["accept", "app"]).expect(0);
     sync(&sandbox, 0, "changed");
     let copies = names(&sandbox.host.join(".renew-data"));
-    assert!(copies.starts_with(".gitignore more."), "{copies}");
+    assert!(copies.starts_with(".gitignore CACHEDIR.TAG more."), "{copies}");
 }
 
 #[test]

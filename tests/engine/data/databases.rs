@@ -185,8 +185,9 @@ fn a_crashing_exporter_costs_a_shop_on_postgres_no_order() {
 
 #[test]
 fn postgres_goes_back_beside_a_cache_and_a_tunnel_that_no_file_ties_to_it() {
-    let Some(host) = host_without_setting() else { return };
+    let Some(host) = host_with_snapshot_of("db") else { return };
     let (sandbox, notes) = (&host.sandbox, Notes::publish(&host, Store::Postgres));
+    sandbox.amend_config(|config| config["services"][0]["snapshot"] = true.into());
     sandbox.publish_program(Program::NotesOnPostgres, &["web:3", "web:4"]);
     sandbox.publish("relay:1");
     sandbox.write("gates/route", "exec busybox nc -ll -p 80 -e busybox nc web 8080");

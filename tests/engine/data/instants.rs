@@ -1,6 +1,6 @@
 //! Real databases that are copied while they work. Each copy is started, and has to be sound.
 //!
-//! In each test `load` writes as fast as it can and gets the new image, `steady` writes now and then and
+//! Under `update`, `load` writes as fast as it can and gets the new image, `steady` writes now and then and
 //! runs on, and the database is never stopped.
 
 use serde_json::{Value, json};
@@ -73,14 +73,39 @@ fn on_copy(host: &Host, copy: &str, image: &str, script: &str) -> String {
     host.sandbox.docker(run).lines().last().unwrap_or_default().to_owned()
 }
 
-#[test]
-fn postgres_under_pgbench_recovers_with_equal_sums() {
-    let Some(host) = Host::open(Operator::Renew) else { return };
+fn postgres(host: &Host) -> Value {
     host.sandbox.publish_program(Program::Postgres, &["db:1"]);
-    publish(&host, Program::Pgbench);
     let mut db = with_data(host.compose_service("db:1", "database"), "db");
     db["healthcheck"] = health_check("busybox grep -q ^ready /data/db/postmaster.pid");
     db["healthcheck"]["start_period"] = "4m".into();
+    db
+}
+
+#[test]
+fn a_conversion_in_postgres_goes_back_with_the_version_that_then_crashes() {
+    let Some(host) = Host::open(Operator::Renew) else { return };
+    let db = postgres(&host);
+    publish(&host, Program::NotesOnPostgres);
+    let stack = |image, sql: &str, then: &str| {
+        let script = format!("psql -h db -U postgres -c '{sql}'; {then}");
+        json!({ "db": db, "web": client(&host, image, &script) })
+    };
+    let in_euros = "create table if not exists prices as select 20 as price";
+    host.deploy("app", &stack("load:1", in_euros, "sleep 9999")).expect(0);
+    let in_cents = "update prices set price = price * 100";
+    host.deploy("app", &stack("load:2", in_cents, "exit 1"))
+        .expect(2)
+        .shows(&["went back; the data"]);
+    let db = host.sandbox.container("db");
+    let psql = ["exec", text(&db, "/Id"), "psql", "-XAt", "-h127.0.0.1", "-Upostgres", "-c"];
+    assert_eq!(host.sandbox.docker(psql.into_iter().chain(["select price from prices"])), "20");
+}
+
+#[test]
+fn postgres_under_pgbench_recovers_with_equal_sums() {
+    let Some(host) = Host::open(Operator::Renew) else { return };
+    let db = postgres(&host);
+    publish(&host, Program::Pgbench);
     let pgbench = "busybox env PGDATABASE=postgres pgbench -h db -U postgres";
     let steady = format!("{pgbench} -i -s 3 && : >/ready && exec {pgbench} -n -R 2 -T 9999");
     let mut steady = client(&host, "load:1", &steady);

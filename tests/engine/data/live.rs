@@ -27,6 +27,7 @@ fn a_good_update_stops_nothing_else_and_a_failed_one_takes_back_only_what_it_cha
         let queue = with(till("redis:7", &[": >/data/dump"]), json!({ "volumes": ["/data"] }));
         json!({ "db": db("1"), "queue": queue, "web": web })
     };
+    shop.sandbox.commit(&[("data/.gitkeep", "")], "Keep the folder");
     shop.deploy(&stack("1"), "changed");
     shop.order_through("web:1,db:1");
     let started = ["db", "queue"].map(|name| shop.started(name));

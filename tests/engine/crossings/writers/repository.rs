@@ -214,6 +214,8 @@ impl Repository {
                 "remove_orphans": true,
                 "approval_by_commit": true,
                 "heal": self.heal,
+                // The rows of a broken version count too, and a restore would set them aside.
+                "snapshot": false,
                 "verify": { "timeout": "2m", "soak": "0s" },
             })
         };
