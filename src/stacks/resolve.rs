@@ -440,7 +440,8 @@ impl<'a> Resolver<'a> {
         }
         let Revision { commit, listing, .. } = &self.revision;
         let listing = listing.as_ref().or(self.memory.listing.get());
-        let (git, temp, state_dir) = (self.git, &self.temp, &state_paths::state_in_tree(self));
+        let (git, temp) = (self.git, &self.temp);
+        let state_dir = &state_paths::state_in_tree(git, &self.state_dir);
         let formerly_tracked =
             HostContent::of(git, self.revision.formerly_tracked, &self.untracked_earlier)?;
         let export = self.with_repair(&mut || {

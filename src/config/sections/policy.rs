@@ -162,7 +162,7 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::{EffectivePolicy, Heal, OnFailure, RecreateOn};
+    use super::{EffectivePolicy, Heal, Method, OnFailure, RecreateOn};
     use crate::config::field_type::Preset;
     use crate::config::{Service, fields, parse};
 
@@ -184,7 +184,12 @@ mod tests {
                 entry[key] = field.kind.preset_json(text);
             }
         }
-        assert_eq!(service(entry).policy, EffectivePolicy::default());
+        // A live snapshot is what an unwritten `snapshot` means, so no value in the table can say it.
+        let copies_all_data = Some(Method::Live);
+        assert_eq!(
+            service(entry).policy,
+            EffectivePolicy { copies_all_data, ..Default::default() }
+        );
     }
 
     #[test]

@@ -147,8 +147,9 @@ impl EncryptedMounts<'_> {
         let state = StateDir::at(&self.resolver.state_dir);
         // Another path would recreate the container. So a file that was opened while the state lay in
         // the working tree keeps that path, which now leads through the link.
-        let in_tree = super::state_paths::link_to_state(self.resolver)
-            .map(|link| link.join("opened").join(&name));
+        let in_tree =
+            super::state_paths::link_to_state(self.resolver.git, &self.resolver.state_dir)
+                .map(|link| link.join("opened").join(&name));
         let listed = state.record(self.service.name.as_str()).unwrap_or_default().opened;
         let kept = listed.into_iter().find(|path| Some(in_real_tree(path)) == in_tree);
         Ok(kept.unwrap_or_else(|| state.opened().join(name)))

@@ -55,7 +55,7 @@ impl Resolver<'_> {
         let NamedFiles { outside: mut reached, files } =
             self.with_scan(export, scope, |scan| scan.reached())?;
         // Note for each compose service the files that compose takes from the host, not the commit.
-        let (mut host_inputs, state) = (Reached::new(), state_in_tree(self));
+        let (mut host_inputs, state) = (Reached::new(), state_in_tree(self.git, &self.state_dir));
         for (file, users) in files {
             let Some(path) = export.host_input(&file, &state) else { continue };
             for user in users {
