@@ -88,6 +88,13 @@ struct History {
     log: String,
 }
 
+/// Leaves all that bears on data to the defaults.
+fn unwrite(settings: &mut Value) {
+    for name in ["snapshot", "on_failure", "heal", "update_order", "drain"] {
+        settings[name] = Value::Null;
+    }
+}
+
 impl History {
     fn draw(seed: u64) -> Option<History> {
         use Part::{
@@ -131,9 +138,7 @@ impl History {
         let has_settings = seed.is_multiple_of(5);
         if !has_settings {
             parts.remove(&StartFirst);
-            for name in ["snapshot", "on_failure", "heal", "update_order", "drain"] {
-                settings[name] = Value::Null;
-            }
+            unwrite(&mut settings);
         }
         let log = format!("SEED={seed}: {parts:?} {settings}\n");
         let shop = Shop::open(settings)?;

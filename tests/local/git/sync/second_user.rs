@@ -304,6 +304,12 @@ fn a_users_configuration_is_used_only_if_they_name_it_with_sudo() {
 #[test]
 fn state_and_signatures_are_not_trusted_in_another_users_tree() {
     let Some(site) = site_of_somebody() else { return };
+    write(&site.path("signers"), "ada ssh-ed25519 AAAA");
+    site.configure(json!({ "allowed_signers": "signers" }));
+    let told = site.refused();
+    assert!(told.reason == "allowed_signers" && told.message.contains("user 54321"), "{told:?}");
+    assert_eq!(site.world.read("a"), "1");
+
     let service = json!({ "name": "shop", "compose_files": ["shop/c.yml"], "hosts": ["x"] });
     site.config(&json!({ "repo": { "dir": "host" }, "services": [service] }));
     let link = site.world.host.join(".renew");
@@ -317,12 +323,6 @@ fn state_and_signatures_are_not_trusted_in_another_users_tree() {
     fs::remove_file(&link).unwrap();
     site.synced();
     assert_eq!(link.read_link().unwrap(), crate::default_states::place_of(&site.world.host));
-
-    write(&site.path("signers"), "ada ssh-ed25519 AAAA");
-    site.configure(json!({ "allowed_signers": "signers" }));
-    let told = site.refused();
-    assert!(told.reason == "allowed_signers" && told.message.contains("user 54321"), "{told:?}");
-    assert_eq!(site.world.read("a"), "1");
 }
 
 #[test]
