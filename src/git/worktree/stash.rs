@@ -181,7 +181,8 @@ pub(super) fn save(git: &Git<'_>, commit: &str, save_as: &str) -> Result<String,
     ))
 }
 
-/// A commit of all edits in the tree but its data and its closed files, as `git stash` makes it; nothing if git sees none.
+/// A commit of all edits in the tree but its data and its closed files, as `git stash` makes it; nothing if
+/// git sees none.
 fn record_edits(
     git: &Git<'_>,
     moves: &Moves<'_>,
@@ -230,6 +231,8 @@ fn blind_to<'g>(git: &Git<'g>, data: &[&Move]) -> Result<(Git<'g>, Option<TempDi
     index::update(&blind, versions)?;
     let feed = unseen.iter().flat_map(|name| [name.as_bytes(), b"\0"].concat()).collect();
     blind.check_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], Some(feed))?;
+    // A stash fails without a word if files seem changed by their times, and then none is.
+    blind.check(&["update-index", "-q", "--refresh"])?;
     Ok((blind, Some(dir)))
 }
 
