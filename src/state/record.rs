@@ -27,7 +27,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::images::Images;
-use super::snapshots::DataRecord;
+use super::snapshots::{DataCopy, DataRecord};
 use super::storage::file::{FileFormat, is_zero};
 use super::storage::{checksum, file};
 use crate::decide::plan::ServiceKey;
@@ -305,6 +305,11 @@ impl Record {
     /// Hides the secrets of this record in `text`.
     pub fn hide_secrets(&self, text: &str) -> String {
         self.secrets.secrets().hide(text)
+    }
+
+    /// The listed copies of data with the secrets hidden that their paths may have.
+    pub(crate) fn shown_copies(&self) -> Vec<DataCopy> {
+        self.data.listed().map(|copy| copy.masked(|text| self.hide_secrets(text))).collect()
     }
 
     /// Registers the secrets of this record, so that all output of this run hides them.

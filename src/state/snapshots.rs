@@ -251,6 +251,14 @@ impl DataCopy {
         if let CopyStage::SetAside(until) = self.stage { Some(until) } else { None }
     }
 
+    /// The same with `hide` applied to its names, for people to read. It keeps its id, and may not lead to its folder.
+    pub(crate) fn masked(&self, hide: impl Fn(&str) -> String) -> DataCopy {
+        let (path, stamp) = (self.path.to_string_lossy(), self.folder_stamp());
+        let path = path.strip_suffix(stamp).map_or_else(|| hide(&path), |head| hide(head) + stamp);
+        let left_out = self.left_out.iter().map(|name| hide(name)).collect();
+        DataCopy { of: hide(&self.of), path: path.into(), left_out, ..self.clone() }
+    }
+
     /// Says what it is.
     fn what(&self) -> String {
         let (DataCopy { of, release, .. }, taken) = (self, second(self.taken));

@@ -394,7 +394,7 @@ impl ServiceStatus {
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),
-            data: self.record.data.listed().map(SnapshotPart::from).collect(),
+            data: self.record.shown_copies().iter().map(SnapshotPart::from).collect(),
             last_run: self.last_run,
             last_change: self.last_change().map(|entry| ChangePart {
                 id: entry.id,

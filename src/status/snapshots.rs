@@ -31,7 +31,7 @@ impl ShownSnapshots {
         record: &Record,
         history: &History,
     ) -> ShownSnapshots {
-        let mut all = Vec::from_iter(record.data.listed().cloned());
+        let mut all = record.shown_copies();
         all.sort_by_key(|copy| (copy.set_aside_at(), copy.taken));
         let last_restore = history.entries.iter().rfind(|entry| !entry.set_aside.is_empty());
         let error = last_restore.and_then(|entry| entry.error.as_ref());

@@ -2,7 +2,7 @@
 
 use super::attention::Attention;
 use crate::problem::Cause;
-use crate::state::{DataCopy, DataRecord};
+use crate::state::{DataCopy, DataRecord, Record};
 use crate::sys::disk::fs::text_or_empty;
 use crate::text::dockerignore::excludes;
 use crate::text::size::bytes;
@@ -37,7 +37,7 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
 }
 
 /// Warns of the snapshots and set-aside data of each service that has left the configuration.
-pub(super) fn of_removed(name: &str, data: &DataRecord) -> Vec<Attention> {
+pub(super) fn of_removed(name: &str, record: &Record) -> Vec<Attention> {
     let warning = |copy: &DataCopy| {
         let message = format!(
             "the service is gone, and a copy of its data is left in {} ({})",
@@ -47,5 +47,5 @@ pub(super) fn of_removed(name: &str, data: &DataRecord) -> Vec<Attention> {
         let resolution = format!("`renew discard {name} --copy {}` deletes it", copy.id());
         Attention::new(Some(name), Cause::CopyLeft.key(), message, resolution)
     };
-    data.listed().map(warning).collect()
+    record.shown_copies().iter().map(warning).collect()
 }

@@ -26,7 +26,7 @@ pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> 
     }
     for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {
         let rest = state.record(name).ok().filter(|record| record.projects.is_empty());
-        warnings.extend(stray_snapshots::of_removed(name, &rest.unwrap_or_default().data));
+        warnings.extend(stray_snapshots::of_removed(name, &rest.unwrap_or_default()));
     }
     let is_used = |file: &Path| {
         let mut paths = host.services.iter().flat_map(|service| &service.record.paths);

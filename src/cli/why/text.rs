@@ -50,7 +50,7 @@ pub fn explain(explanation: &Explanation<'_>, host: &Overview) -> Vec<Passage> {
     host.conditions.needs_human().for_each(|it| push_condition(it, &mut lines));
     push_state(service, host, &mut lines);
     let ServiceStatus { name, record, copies, .. } = service;
-    let listed = Vec::from_iter(record.data.listed());
+    let listed = record.shown_copies();
     let offered = copies.offered.as_ref();
     let last_offered = offered.and_then(|it| listed.iter().rposition(|copy| it.is_beside(copy)));
     for (at, copy) in listed.iter().enumerate() {
