@@ -100,7 +100,7 @@ fn neither_a_takeover_nor_lost_state_restarts_a_container_with_a_sealed_file() {
 #[test]
 fn without_the_setting_a_secret_that_turns_into_ciphertext_waits() {
     let Some(sandbox) = open(Tool::Age) else { return };
-    configure(&sandbox, Tool::Age, json!({ "files_action": "none" }));
+    configure(&sandbox, Tool::Age, json!({ "files_action": "none", "heal": "all" }));
     sandbox.commit(&[("compose.yaml", STACK), ("pw.env", "plain"), ("key.env", "plain")], "Plain");
     sandbox.renew(["sync"]).expect(0);
     push(&sandbox, "hunter1", "k1");

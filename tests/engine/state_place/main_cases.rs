@@ -57,7 +57,8 @@ fn old_state_moves_once_nobody_uses_it_and_nothing_restarts() {
     daemon.finish().expect(0);
     shell(&sandbox, r#"rm -r state/cache; "$@" sync"#);
     assert_eq!(sandbox.ids(), ids, "the decrypted file keeps its path");
-    sandbox.compose(["restart"]);
+    sandbox.compose(["stop"]);
+    sandbox.compose(["start"]);
     assert_eq!(sandbox.shell_in("web", "cat /pw"), "PW=one");
 
     sandbox.commit(&[("pw.env", &tool.seal(&sandbox, "PW=two\n"))], "Rotate");
