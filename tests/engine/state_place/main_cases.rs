@@ -78,7 +78,7 @@ fn a_saved_edit_of_a_closed_file_is_in_no_object_of_git() {
                  chmod 700 keys; echo swordfish8 >keys/one";
     shell(&sandbox, edits);
     sandbox.renew(["sync"]).expect(0);
-    let objects = "git -C SANDBOX gc -q; git -C SANDBOX cat-file --batch-all-objects --batch";
+    let objects = "git -C SANDBOX repack -qd; git -C SANDBOX cat-file --batch-all-objects --batch";
     shell(
         &sandbox,
         &format!("{objects} | grep -a swordfish && exit 1; ! grep -r swordfish SANDBOX"),
