@@ -42,7 +42,7 @@ fn a_snapshot_from_git_outlasts_the_commit_that_drops_it() {
 
     sandbox.renew(["follow", "shop"]).expect(0);
     push(&sandbox, "1", VOLUME);
-    assert!(!sandbox.renew(["plan"]).expect(0).stdout.contains("snapshot"));
+    sandbox.renew(["plan"]).expect(0).shows(&["nothing will stop for it"]);
 }
 
 #[test]
