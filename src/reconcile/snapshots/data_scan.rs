@@ -101,8 +101,17 @@ pub struct Part {
 impl Part {
     /// Returns true if its folder has nothing in it.
     pub fn is_empty(&self) -> bool {
-        Files::OWN.list(&self.place).is_ok_and(|entries| entries.is_empty())
+        is_empty(&self.place)
     }
+}
+
+/// Returns true if all `listed` folders were found by renew, and have nothing in them.
+pub fn are_all_empty(listed: &Listed) -> bool {
+    listed.iter().all(|(folder, wanted)| wanted.origin == Origin::Found && is_empty(folder))
+}
+
+fn is_empty(folder: &Path) -> bool {
+    Files::OWN.list(folder).is_ok_and(|entries| entries.is_empty())
 }
 
 /// The service whose data is scanned.

@@ -26,7 +26,9 @@ use crate::reconcile::preflight::Blocked;
 use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::data_scan::{DataScan, DataScanner, Listed, Origin};
+use crate::reconcile::snapshots::data_scan::{
+    DataScan, DataScanner, Listed, Origin, are_all_empty,
+};
 use crate::reconcile::snapshots::obstacles::Probe;
 use crate::reconcile::snapshots::outside::Outside;
 use crate::reconcile::snapshots::{candidates, impossible};
@@ -253,7 +255,12 @@ impl SnapshotPlan {
         if due.is_empty() {
             return Ok(None);
         }
-        let ((_, ties), scan) = (data(scope, plan, method)?, scan(scope, plan, &due, method)?);
+        let (listed, ties) = data(scope, plan, method)?;
+        // A scan lists the containers of the whole host, which a new stack has no need of.
+        if method == Method::Live && plan.snapshot.is_first_start && are_all_empty(listed) {
+            return Ok(None);
+        }
+        let scan = scan(scope, plan, &due, method)?;
         let group =
             if scan.left_out.is_empty() { ties.group_of(&due) } else { copied_group(ties, &scan) };
         // There is nothing to copy: no data exists, or a first start finds only empty folders.
