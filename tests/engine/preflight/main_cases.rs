@@ -61,7 +61,9 @@ fn a_container_that_starts_during_the_check_does_not_block_its_own_port() {
         }
     });
     sandbox.amend_config(|it| {
-        it["docker"] = json!({ "host": format!("unix://{}", socket.display()) })
+        it["docker"] = json!({ "host": format!("unix://{}", socket.display()) });
+        // Compose by hand has stopped the old container, which by default would stay so.
+        it["defaults"]["heal"] = "all".into();
     });
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["web"]);
