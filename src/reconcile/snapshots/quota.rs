@@ -11,6 +11,7 @@ use chrono::{DateTime, Utc};
 
 use super::{announce_deletion, delete_unused};
 use crate::reconcile::context::Context;
+use crate::secrets::SecretScope;
 use crate::state::{CopyStage, DataCopy, Probation, Record};
 use crate::sys::disk::folders::device;
 use crate::sys::disk::fs::free_bytes;
@@ -93,6 +94,9 @@ impl Quota {
             } else if let Ok(lock) = cx.state.lock(service)
                 && let Ok(mut record) = cx.state.record(service)
             {
+                // The event names the folder, which may have a secret of that service in it.
+                let _secrets = SecretScope::open();
+                record.keep_secret();
                 let (freed, _) = self.give_up(cx, service, &mut record, copy);
                 // The record is stored first, so that a half deleted folder never passes for a snapshot.
                 if cx.state.store(&lock, &record).is_ok() && delete_unused(&mut record.data) {
