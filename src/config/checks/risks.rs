@@ -81,9 +81,9 @@ fn open_env_file(path: &Path) -> Option<Problem> {
 pub struct Sensitive {
     /// Name and real path of each directory.
     directories: BTreeSet<(&'static str, PathBuf)>,
-    /// The control socket, which may be mounted even if it lies in one of them.
     /// The name of a state outside the tree. A consent names the directory, and has to outlast its move.
     state_link: Option<PathBuf>,
+    /// The control socket, which may be mounted even if it lies in one of them.
     socket: PathBuf,
 }
 

@@ -2,10 +2,9 @@
 //! taken before an image changes.
 //!
 //! `snapshot_need` plans a snapshot, which `forecast` describes for `renew plan` and `entries` for the
-//! record. After a failure,
-//! `data_rollback` decides whether it may be restored, with facts from `since_snapshot`.
-//! `data_record` keeps the list of snapshots in the service's state file up to date, and `data_report`
-//! says what became of the data.
+//! record. After a failure, `data_rollback` decides whether it may be restored, with facts from
+//! `since_snapshot`. `data_record` keeps the list of snapshots in the service's state file up to date,
+//! and `data_report` says what became of the data.
 
 pub mod data_record;
 pub mod data_report;
