@@ -259,17 +259,7 @@ impl Applying {
                 self.run_waves(scope, plan, record, applied, report)
             })?
         };
-        // No new image has started on the data of the snapshots that still wait.
-        applied.pending_snapshots.retain(|_| self.part != Part::Change);
-        // The waves are over. Note which actions they have left for a later run, and observe the
-        // result.
-        for action in self.todo.actions.drain(..) {
-            if postponed.contains(&action.key()) {
-                applied.postponed.push(action);
-            } else {
-                applied.tried.push(action);
-            }
-        }
+        self.note_outcome(&postponed, applied);
         plan.observe_again(scope, record)?;
         downtime::after(
             scope.cx.clients,
@@ -279,6 +269,21 @@ impl Applying {
         );
         restore_names(scope.cx.clients, &plan.observation);
         Ok(())
+    }
+
+    /// Notes which actions the waves have tried, and which they have left for a later run.
+    fn note_outcome(&mut self, postponed: &[ServiceKey], applied: &mut Applied) {
+        if self.part == Part::Change {
+            // No new image has started on the data of the snapshots that still wait.
+            applied.pending_snapshots.clear();
+        }
+        for action in self.todo.actions.drain(..) {
+            if postponed.contains(&action.key()) {
+                applied.postponed.push(action);
+            } else {
+                applied.tried.push(action);
+            }
+        }
     }
 
     /// Continues the waves. Returns the compose services that are left for a later run.
