@@ -113,7 +113,8 @@ fn a_sync_keeps_a_clone_sparse_partial_or_shallow() {
                 world.git(&world.host, &["fetch", "-q"]);
             }
             let before = without_object_times(&world.host);
-            assert_eq!(site.renew("plan").code, 0, "{what}");
+            let plan = site.renew("plan");
+            assert_eq!(plan.code, 0, "{what}: {plan:?}");
             assert_same(&before, &without_object_times(&world.host));
             site.synced();
             // With a sparse index, git 2.47 leaves out a file that replaces a folder.
