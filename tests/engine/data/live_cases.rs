@@ -129,9 +129,13 @@ fn copies_of_all_services_share_a_quarter_of_the_disk_and_the_oldest_give_way() 
     run(mount).expect(0);
     let names = ["a", "b", "c", "d"];
     let services = names.map(|name| {
-        fs::create_dir(disk.join(name)).expect("a folder");
-        fs::write(disk.join(name).join("rows"), vec![1; 10 << 20]).expect("a file");
-        json!({ "name": name, "compose_files": [format!("{name}.yaml")], "compose_project_name": format!("SANDBOX-{name}") })
+        // The name of each folder is a secret that only its own service knows.
+        let (folder, env_file) = (format!("Xq7-hidden-{name}"), sandbox.root().join(name));
+        fs::create_dir(disk.join(&folder)).expect("a folder");
+        fs::write(disk.join(&folder).join("rows"), vec![1; 10 << 20]).expect("a file");
+        fs::write(&env_file, format!("TOKEN={folder}\n")).expect("a file");
+        json!({ "name": name, "compose_files": [format!("{name}.yaml")], "env_file": env_file,
+                "compose_project_name": format!("SANDBOX-{name}") })
     });
     sandbox.config(json!(services));
     sandbox.amend_config(|config| {
@@ -141,7 +145,7 @@ fn copies_of_all_services_share_a_quarter_of_the_disk_and_the_oldest_give_way() 
     sandbox.publish("app:1");
     sandbox.publish("app:2");
     let deploy = |name: &str, tag: &str, more: &str, code| {
-        let mount = format!("{}/{name}:/data", disk.display());
+        let mount = format!("{}/${{TOKEN}}:/data", disk.display());
         let stack = format!(
             "services:\n  app:\n    image: IMAGES/app:{tag}\n    network_mode: none\n    restart: always\n    volumes: ['{mount}']\n{more}"
         );
@@ -158,6 +162,8 @@ fn copies_of_all_services_share_a_quarter_of_the_disk_and_the_oldest_give_way() 
         deploy(name, "1", "", 0);
         assert_eq!(with_copy(), expected);
     }
+    let told = fs::read_to_string(sandbox.state().join("events.jsonl")).expect("events");
+    assert!(told.contains("snapshot_deleted") && !told.contains("Xq7-hidden"), "{told}");
     deploy("a", "2", "    command: ['false']\n", 2);
     deploy("b", "2", "", 0);
     deploy("c", "2", "", 0);
