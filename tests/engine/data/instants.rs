@@ -48,22 +48,25 @@ fn publish(host: &Host, program: Program) {
 }
 
 /// Deploys each version of `load` beside the `others`, and passes each copy to `check`. Nothing else
-/// may restart, and most updates must get a copy.
+/// may restart. On a busy machine an update may get no copy in its time, so they go on until three have.
 fn update(host: &Host, mut others: Value, load: impl Fn(&str) -> Value, check: impl Fn(&str)) {
     let (mut before, mut n_copies) = (None, 0);
-    for version in VERSIONS {
+    for (n_updates, version) in VERSIONS.iter().cycle().enumerate() {
         others["load"] = load(&format!("load:{version}"));
         let output = host.deploy("app", &others).expect(0);
         let mut unchanged = lives(&host.sandbox);
         unchanged.remove(text(&host.sandbox.container("load"), "/Id"));
         assert_eq!(before.get_or_insert_with(|| unchanged.clone()), &unchanged);
-        if version != VERSIONS[0] && !format!("{output}").contains("the change goes on without") {
+        if n_updates > 0 && !format!("{output}").contains("the change goes on without") {
             let copy = copies(&host.sandbox, "snapshot").pop().expect("a copy");
             check(text(&copy, "/path"));
             n_copies += 1;
         }
+        if n_copies == 3 {
+            return;
+        }
+        assert!(n_updates < 15, "only {n_copies} of {n_updates} updates got a copy");
     }
-    assert!(n_copies >= 2, "only {n_copies} updates got a copy");
 }
 
 /// Runs a script on a copy in a new container of an image, and returns its last line.

@@ -177,8 +177,7 @@ fn a_fault_waits_for_the_run_of_another_process() {
 #[test]
 fn compose_by_hand_is_not_disturbed_and_all_its_events_make_one_run() {
     let Some(sandbox) = slow_running() else { return };
-    sandbox.heal_all();
-    let listening = Listening::start(&sandbox, json!({}), 0);
+    let listening = Listening::start(&sandbox, json!({ "heal": "all" }), 0);
     sandbox.compose(["up", "-d", "--force-recreate"]);
     // `db` is gone three seconds before `web`.
     wakes_a_run(&sandbox, || sandbox.compose(["down"]));

@@ -152,15 +152,13 @@ fn no_user_starts_a_second_state_beside_that_of_another() {
         mkdir -p $home; cp "$1" bin/renew; chmod 755 .; chown -R 54321 $home SANDBOX remote.git
         user="env HOME=$home setpriv --reuid 54321 --regid 54321 --clear-groups bin/renew -c renew.json""#;
     let as_both = |script: &str| shell(&sandbox, &format!("{prepare}\n{script}"));
-    as_both(
-        "$user sync; $user pause app --reason lunch; ls $home/.local/state/renew-*/paused/app.json",
-    );
+    as_both("$user sync; echo lunch >SANDBOX/.renew/mark; ls $home/.local/state/renew-*/mark");
     as_both(
         r#"$user run & for try in $(seq 100); do $user health && break; sleep .2; done
                well=0; $user health || well=1; kill $!; wait; exit $well"#,
     );
     as_both(r#""$@" sync --json | grep state_dir_open; test ! -e $place"#);
-    as_both(r#"rm SANDBOX/.renew; $user sync; $user status | grep lunch; test -d SANDBOX/.renew"#);
+    as_both(r#"rm SANDBOX/.renew; $user sync; grep lunch SANDBOX/.renew/mark"#);
 
     as_both(
         r#"rm -r $home/.local SANDBOX/.renew; "$@" sync; test $(readlink SANDBOX/.renew) = $place"#,

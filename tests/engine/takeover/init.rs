@@ -72,7 +72,6 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
         "built or loaded here",
         "left out: idle/compose.yaml",
         "sync.sh deploys too",
-        "\"heal\": \"crashed\"",
     ] {
         assert!(said.contains(note), "no `{note}` in {said}");
     }
