@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
@@ -52,9 +53,12 @@ impl Data {
         Data { is_live: route == Route::Live, places: Vec::new(), old: Content::new() }
     }
 
-    /// The folder of the copies of a place. A live one lies outside the working `tree`.
+    /// The folder of the copies of a place. A live one lies outside the working `tree`, unless that is
+    /// a disk of its own.
     fn store(&self, place: &Path, tree: &Path) -> PathBuf {
-        let beside = if self.is_live && place.starts_with(tree) { tree } else { place };
+        let disk = |folder: &Path| folder.metadata().expect("a folder").dev();
+        let may_leave = self.is_live && disk(tree) == disk(&tree.join(".."));
+        let beside = if may_leave && place.starts_with(tree) { tree } else { place };
         beside.with_file_name(".renew-data")
     }
 }
