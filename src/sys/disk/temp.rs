@@ -47,8 +47,12 @@ impl TempDir {
             let path = parent.join(format!("{TEMP_DIR}{}-{count}", std::process::id()));
             match files.work(|| Ok(rustix::fs::mkdir(&path, Mode::RWXU)?)) {
                 Ok(()) => {
-                    let lock = open_dir(files, &path).filter(|dir| dir.try_lock().is_ok());
-                    return Ok(TempDir { path, files, own_parent: None, _lock: lock });
+                    let lock = open_dir(files, &path).filter(|dir| dir.lock().is_ok());
+                    // A renew in another PID namespace may have swept it before it was locked.
+                    let gone = files.work(|| path.symlink_metadata()).err();
+                    if gone.is_none_or(|cause| cause.kind() != io::ErrorKind::NotFound) {
+                        return Ok(TempDir { path, files, own_parent: None, _lock: lock });
+                    }
                 }
                 Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(cause) => return Err(cause),
@@ -96,8 +100,8 @@ impl Drop for TempDir {
 /// Fails if the folder cannot be read. What cannot be removed is left for the next time.
 pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     for path in files.list(dir)? {
-        if is_orphaned(&path) && !is_locked(files, &path) {
-            let _ = files.remove_all(&path).or_else(|_| files.remove(&path));
+        if is_orphaned(&path) {
+            remove_unless_locked(files, &path);
         }
     }
     Ok(())
@@ -114,10 +118,7 @@ pub fn sweep_shared() {
         {
             let owner =
                 (meta.uid() != crate::sys::env::effective_uid()).then(|| Identity::of_owner(&meta));
-            let files = Files::of(owner);
-            if !is_locked(files, &path) {
-                let _ = files.remove_all(&path);
-            }
+            remove_unless_locked(Files::of(owner), &path);
         }
     }
 }
@@ -127,9 +128,12 @@ fn is_orphaned(path: &Path) -> bool {
     creator_pid(&name).is_some_and(|pid| !Path::new("/proc").join(pid.to_string()).exists())
 }
 
-fn is_locked(files: Files, path: &Path) -> bool {
+/// Keeps the lock during the removal, so that a process which has just made the folder notices that.
+fn remove_unless_locked(files: Files, path: &Path) {
     let dir = open_dir(files, path);
-    dir.is_some_and(|dir| matches!(dir.try_lock_shared(), Err(TryLockError::WouldBlock)))
+    if !matches!(dir.as_ref().map(File::try_lock_shared), Some(Err(TryLockError::WouldBlock))) {
+        let _ = files.remove_all(path).or_else(|_| files.remove(path));
+    }
 }
 
 fn open_dir(files: Files, path: &Path) -> Option<File> {
@@ -157,7 +161,7 @@ fn creator_pid(name: &str) -> Option<u32> {
 mod tests {
     use std::fs;
 
-    use super::{Files, TempDir, creator_pid, sweep_dead};
+    use super::{Files, TempDir, creator_pid, remove_unless_locked, sweep_dead};
     use crate::sys::disk::fs::replace;
 
     #[test]
@@ -191,6 +195,24 @@ mod tests {
             fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
         left.sort();
         assert_eq!(left, [ours.path().to_path_buf(), dir.path().join("shop.json")]);
+    }
+
+    #[test]
+    fn a_sweep_in_the_moment_of_its_making_takes_no_folder_away() {
+        let dir = tempfile::tempdir().unwrap();
+        std::thread::scope(|scope| {
+            let maker = scope.spawn(|| {
+                for _ in 0..2000 {
+                    let made = TempDir::create_in(dir.path()).unwrap();
+                    fs::write(made.path().join("file"), "").unwrap();
+                }
+            });
+            while !maker.is_finished() {
+                for entry in fs::read_dir(dir.path()).unwrap().flatten() {
+                    remove_unless_locked(Files::OWN, &entry.path());
+                }
+            }
+        });
     }
 
     #[test]
