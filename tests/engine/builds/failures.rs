@@ -29,7 +29,7 @@ fn a_failed_build_blocks_and_backs_off(builder: Builder) {
     assert_eq!(sandbox.containers().len(), 2, "the builder has left no container");
     assert_eq!(image_id(&sandbox, "SANDBOX-web"), good);
 
-    sandbox.docker(["rm", "-f", text(&sandbox.container("web"), "/Id")]);
+    sandbox.remove_by_force(text(&sandbox.container("web"), "/Id"));
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(version(&sandbox), "1", "the current release is healed meanwhile");
 
@@ -216,7 +216,7 @@ fn a_name_that_no_image_can_have_blocks_only_its_own_change() {
         sandbox.commit(&[("compose.yaml", &stack), ("web/version", name)], "A bad name");
         sandbox.forget_started();
         assert_ne!(sandbox.renew(["sync"]).code, 0);
-        sandbox.docker(["rm", "-f", text(&sandbox.container("db"), "/Id")]);
+        sandbox.remove_by_force(text(&sandbox.container("db"), "/Id"));
         let output = sandbox.renew(["sync", "--json"]);
         sandbox.runs(&["db", "web"]);
         assert!(text(&output.json(), "/services/0/error/message").contains(name), "{output}");

@@ -77,7 +77,7 @@ fn neither_a_pruned_base_nor_a_silent_registry_starts_a_build() {
     sandbox.settled();
 
     // Without its container and its image, it is built again.
-    sandbox.docker(["rm", "-f", text(&sandbox.container("web"), "/Id")]);
+    sandbox.remove_by_force(text(&sandbox.container("web"), "/Id"));
     sandbox.docker(["rmi", &sandbox.fill("SANDBOX-web")]);
     sandbox.plan_then_sync(0).assert_actions("db none settled\nweb start missing");
     assert_eq!(version(&sandbox), "1");
@@ -98,7 +98,7 @@ fn a_build_waits_for_its_window_and_its_mode() {
         shop::configure(&sandbox, settings);
         sandbox.plan_then_sync(0).assert_actions(&format!("db none settled\nweb none {reason}"));
     }
-    sandbox.docker(["rm", "-f", text(&sandbox.container("web"), "/Id")]);
+    sandbox.remove_by_force(text(&sandbox.container("web"), "/Id"));
     sandbox.plan_then_sync(0).assert_actions("db none settled\nweb start missing");
     assert_eq!((image_id(&sandbox, "SANDBOX-web"), n_builds(&sandbox)), (old, 0));
 

@@ -29,7 +29,7 @@ fn builds_take_turns_and_hold_no_worker() {
     let _daemon = sandbox.start_renew(["run"]);
     wait_for_builds(&sandbox, 1);
     sandbox.come_up(&["db"]);
-    sandbox.docker(["rm", "-f", text(&sandbox.container("db"), "/Id")]);
+    sandbox.remove_by_force(text(&sandbox.container("db"), "/Id"));
     sandbox.come_up(&["db"]);
     assert!(sandbox.ids().len() < 3, "db is healed before the builds have ended");
 

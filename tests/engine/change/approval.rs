@@ -22,7 +22,7 @@ fn a_major_waits_with_its_client_and_is_healed_meanwhile() {
     assert!(plan.contains(&format!("renew approve app {id}")), "{plan}");
     sandbox.only_changed(&before, &["other"]);
 
-    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    sandbox.remove_by_force(&before["db"][0]);
     sandbox.commit(&[("README", "unrelated")], "Unrelated");
     assert_eq!([asked(&sandbox), asked(&sandbox)], [&*id; 2]);
     assert!(sandbox.version("db").contains("web:1"));

@@ -45,7 +45,7 @@ fn a_target_that_was_not_reached_does_not_become_the_current_commit() {
     sandbox.commit(&[("compose.yaml", &bad)], "Bad");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     assert_eq!(current_commit(&sandbox), good);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.plan_then_sync(2).result("app", "quarantined");
     assert_eq!(current_commit(&sandbox), good, "it was only healed");
 

@@ -273,7 +273,7 @@ fn a_dependent_in_another_service_of_the_configuration_is_repaired_by_its_own_ru
 #[test]
 fn a_dependent_that_outlived_its_parent_is_recreated() {
     let Some(sandbox) = running(FAMILY) else { return };
-    sandbox.docker(["rm", "-f", &sandbox.ids()["x"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["x"][0]);
     // `pid` exits with the PID namespace that it shares, and the engine tries once to restart it.
     wait_until_stable(&sandbox, "pid");
     let planned = sandbox.plan_then_sync(0);

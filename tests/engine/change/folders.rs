@@ -21,7 +21,7 @@ fn the_files_of_a_folder_follow_the_commit() {
 
     // While a new override file is broken, the files from before it still heal.
     sandbox.commit(&[(over, "services: [")], "Add a broken override");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["a"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["a"][0]);
     sandbox.plan_then_sync(1);
     sandbox.runs(&["a", "b"]);
 

@@ -66,7 +66,7 @@ fn a_major_that_waits_keeps_its_cache() {
     let id = asked(&sandbox);
     sandbox.renew(["compose", "app", "--", "up", "-d", "--remove-orphans"]).expect(0);
     sandbox.runs(&["cache", "web"]);
-    shell(&sandbox, "docker rm -f SANDBOX-cache-1 SANDBOX-web-1");
+    sandbox.remove_by_force("SANDBOX-cache-1 SANDBOX-web-1");
     sandbox.plan_then_sync(0).result("app", "deferred");
     sandbox.runs(&["cache", "web"]);
     sandbox.renew(["approve", "app", &id]).expect(0);
@@ -94,7 +94,7 @@ fn a_missing_image_holds_the_tied_changes_of_its_commit() {
         sandbox.renew(["sync", "--json"]).expect(2).shows(&["until the image of front"]);
         sandbox.only_changed(&before, &[changed]);
     }
-    shell(&sandbox, "docker rm -f SANDBOX-api-1");
+    sandbox.remove_by_force("SANDBOX-api-1");
     sandbox.renew(["sync", "--json"]).expect(2).shows(&["image_not_found"]);
     assert!(has_tag(&sandbox, "api", "1"));
     sandbox.publish("front:1.1");
@@ -114,7 +114,7 @@ fn a_pushed_hotfix_becomes_the_release_in_a_closed_window() {
     let before = sandbox.ids();
     sandbox.renew(["sync"]).expect(0).shows(&["started by hand"]);
     sandbox.only_changed(&before, &[]);
-    shell(&sandbox, "docker rm -f SANDBOX-web-1");
+    sandbox.remove_by_force("SANDBOX-web-1");
     sandbox.renew(["sync"]).expect(0);
     assert!(has_tag(&sandbox, "web", "1.1") && sandbox.has_env("web", "LEVEL=1.1"));
 }

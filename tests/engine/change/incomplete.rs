@@ -87,7 +87,7 @@ fn mounted_files_of_a_failed_change_do_not_count_as_applied() {
     sandbox.plan_then_sync(2).result("app", "failed");
     sandbox.only_changed(&before, &[]);
     // Healing uses the old files, and the change of the files stays pending.
-    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    sandbox.remove_by_force(&before["db"][0]);
     sandbox.renew(["sync"]).expect(2);
     assert_eq!(seen(&sandbox), "colour = red");
     let healed = sandbox.ids();

@@ -266,7 +266,7 @@ fn heal_crashed_heals_a_crash_but_not_a_stop_or_removal_by_hand() {
 
     // Not even a new image starts it.
     sandbox.publish("db:1");
-    sandbox.docker(["rm", "-f", &before["cache"][0]]);
+    sandbox.remove_by_force(&before["cache"][0]);
     let run = sandbox.plan_then_sync(0);
     run.assert_actions(
         "
@@ -372,7 +372,7 @@ fn heal_none_starts_no_stopped_or_removed_container() {
     sandbox.settled();
     let before = sandbox.ids();
     sandbox.docker(["kill", &before["db"][0]]);
-    sandbox.docker(["rm", "-f", &before["cache"][0]]);
+    sandbox.remove_by_force(&before["cache"][0]);
     sandbox.publish("web:1");
     let run = sandbox.plan_then_sync(0);
     run.assert_actions(

@@ -59,7 +59,7 @@ fn one_stale_replica_is_seen_and_replaced() {
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     // By hand, replica 2 goes back to the old image.
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-2")]);
+    sandbox.remove_by_force("SANDBOX-web-2");
     let up = ["-f", "../old.yaml", "up", "-d", "--no-recreate", "--no-deps", "web"];
     sandbox.compose(["-p", &sandbox.id].into_iter().chain(up));
     let good = before["web"].iter().filter(|id| sandbox.ids()["web"].contains(id)).count();
@@ -82,7 +82,7 @@ fn one_stale_replica_is_seen_and_replaced() {
 fn a_removed_replica_is_recreated() {
     let Some(sandbox) = scaled() else { return };
     let before = sandbox.ids();
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-2")]);
+    sandbox.remove_by_force("SANDBOX-web-2");
     sandbox.plan_then_sync(0).assert_actions(
         "
         db   none   settled

@@ -325,7 +325,7 @@ fn the_newer_image_wins_a_tag_that_two_services_share() {
     sandbox.publish_version("web:latest", "2.0");
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.status_warnings().contains("web with the new image"));
-    shell(&sandbox, "docker rm -f SANDBOX-web-1");
+    sandbox.remove_by_force("SANDBOX-web-1");
     sandbox.renew(["sync"]).expect(0);
     assert_eq!([sandbox.version("web"), tagged(&sandbox)], [old.clone(), sandbox.version("bold")]);
     sandbox.renew(["rollback", "bold"]).expect(0);

@@ -126,7 +126,7 @@ fn mounted_files_wait_for_the_window_too() {
     let seen = || sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/etc/site/colour"]);
     assert_eq!(seen(), "red");
     sandbox.settled();
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(0).assert_actions("web start missing");
     assert_eq!(seen(), "red", "it comes back as it was");
     sandbox.settled();
@@ -207,7 +207,7 @@ fn an_accepted_change_waits_for_its_window() {
     ",
     );
     sandbox.renew(["accept", "app"]).expect(0);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(0).assert_actions(
         "
         cache  none   deferred
@@ -254,7 +254,7 @@ fn failed_healing_outside_a_window_does_not_quarantine_the_target() {
     sandbox.commit(&[("compose.yaml", &stack("2"))], "Another web");
     lets(false);
     let first = sandbox.ids()["web"][0].clone();
-    sandbox.docker(["rm", "-f", &first]);
+    sandbox.remove_by_force(&first);
     sandbox.renew(["sync"]).expect(2);
     lets(true);
     sandbox.renew(["sync"]).expect(0);
@@ -274,7 +274,7 @@ fn an_orphan_is_healed_until_its_window_and_restored_if_its_successor_fails() {
     sandbox.commit(&[("compose.yaml", &renamed)], "web is front");
     sandbox.plan_then_sync(0).result("app", "deferred");
     let web = sandbox.ids()["web"][0].clone();
-    sandbox.docker(["rm", "-f", &web]);
+    sandbox.remove_by_force(&web);
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["cache", "db", "web"]);
     app(&sandbox, true, &orphans);

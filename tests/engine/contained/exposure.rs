@@ -29,7 +29,7 @@ fn a_writable_mount_of_the_repository_waits_for_a_person() {
     run.result("app", "refused").assert_actions("web none refused");
     run.trouble().says("exposes_repository", &["the git directory"], "renew accept app");
     sandbox.only_changed(&before, &[]);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(3).assert_actions("web start missing");
     assert_eq!(sandbox.container("web")["Mounts"][0]["RW"], false, "healed as it was");
 
@@ -50,7 +50,7 @@ fn a_writable_mount_of_the_repository_is_taken_over_and_healed() {
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
     sandbox.plan_then_sync(0).assert_actions("web none adopted");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.plan_then_sync(3).assert_actions("web start missing");
     sandbox.runs(&["web"]);
     sandbox.settled();

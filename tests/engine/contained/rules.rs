@@ -156,7 +156,7 @@ fn host_access_is_refused_until_it_is_allowed() {
     assert!(!file.contains("cap_add"), "the files wait with the change: {file}");
 
     // The current release is still healed.
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     let run = sandbox.plan_then_sync(3);
     run.result("app", "refused").assert_actions("db none settled\n web start missing");
     assert!(sandbox.container("web")["HostConfig"]["CapAdd"].is_null(), "as it was");

@@ -172,7 +172,7 @@ fn let_happen(host: &mut Host) {
     let sandbox = &host.sandbox;
     match host.cell.event {
         Event::Nothing => {}
-        Event::Removed => drop(shell(sandbox, "docker rm -f SANDBOX-db-1")),
+        Event::Removed => sandbox.remove_by_force("SANDBOX-db-1"),
         Event::Up => host.compose("up -d"),
         Event::OtherUp => host.compose_with(&other_compose(sandbox), "up -d"),
         Event::Pull => host.compose("pull --ignore-buildable"),

@@ -37,7 +37,7 @@ fn the_daemon_follows_git_heals_and_logs_each_action_once() {
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     sandbox.comes_up_as("web", "web:2");
     sandbox.only_changed(&before, &["web"]);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     sandbox.come_up(&["db"]);
     // A concurrent sync does no harm: it waits, or names the holder of the lock.
     let beside = sandbox.renew(["sync", "--json"]);
@@ -61,7 +61,7 @@ fn a_changed_configuration_is_loaded_and_a_broken_one_is_not() {
     sandbox.write("renew.json", "{ \"services\": [");
     daemon.wait_for_log("does not load");
     sandbox.wait_for_runs(10);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     sandbox.come_up(&["db"]);
     // A valid file again, with one more service.
     sandbox
@@ -163,12 +163,12 @@ fn a_configuration_in_the_repository_follows_its_commits() {
         text.is_ok_and(|text| text == broken).then_some(())
     });
     daemon.wait_for_log("does not load");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["two"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["two"][0]);
     sandbox.come_up(&["one", "two"]);
     let said = stop_and_read_log(daemon);
     assert!(said.contains("does not load"), "{said}");
     // The daemon starts while the file is broken.
-    sandbox.docker(["rm", "-f", &sandbox.ids()["one"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["one"][0]);
     let daemon = sandbox.start_renew(["run"]);
     sandbox.come_up(&["one", "two"]);
     push(&["three"], &config_with(&sandbox, &["one", "two", "three"]));

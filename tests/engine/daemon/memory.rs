@@ -84,7 +84,7 @@ fn the_daemon_and_its_children_fit_into_64_mebibytes() {
     sandbox.come_up(&["cache", "db", "web"]);
     sandbox.commit(&[("compose.yaml", &THREE.replace("web:1", "web:2"))], "web 2");
     sandbox.comes_up_as("web", "web:2");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     sandbox.come_up(&["db"]);
     assert_eq!(small.killed(), 0, "the OOM killer ended a process");
     daemon.terminate();

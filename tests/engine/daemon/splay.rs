@@ -21,7 +21,7 @@ fn behind() -> Option<Sandbox> {
     });
     sandbox.renew(["sync"]).expect(0);
     sandbox.commit(&[("compose.yaml", &stack("b"))], "Release b");
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-1")]);
+    sandbox.remove_by_force("SANDBOX-web-1");
     Some(sandbox)
 }
 

@@ -179,7 +179,7 @@ fn a_change_to_a_taken_subnet_stops_nothing_and_its_stack_is_healed() {
     shell(&sandbox, &format!("docker network create --subnet {new}.0/24 SANDBOX-other"));
     let before = sandbox.ids();
     sandbox.plan_then_sync(2).trouble().says("subnet_taken", &[&new], "subnet");
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.renew(["sync"]).expect(2);
     sandbox.only_changed(&before, &["web"]);
     sandbox.runs(&["db", "web"]);
@@ -233,7 +233,7 @@ fn with_left_network() -> Option<Sandbox> {
 #[test]
 fn a_network_that_a_rollback_has_left_is_green_once_it_is_recreated_by_hand() {
     let Some(sandbox) = with_left_network() else { return };
-    shell(&sandbox, "docker rm -f SANDBOX-guest-guest-1");
+    sandbox.remove_by_force("SANDBOX-guest-guest-1");
     sandbox.compose(["down"]);
     sandbox.compose(["up", "-d"]);
     sandbox.renew(["sync"]).expect(0);
@@ -248,7 +248,7 @@ fn a_network_that_a_rollback_has_left_is_recreated_with_consent() {
     let before = sandbox.ids();
     sandbox.plan_then_sync(2).trouble().says("network_in_use", &["-guest"], "nothing was stopped");
     sandbox.only_changed(&before, &[]);
-    shell(&sandbox, "docker rm -f SANDBOX-guest-guest-1");
+    sandbox.remove_by_force("SANDBOX-guest-guest-1");
     sandbox.plan_then_sync(0);
     assert_eq!(network(&sandbox), "open");
     sandbox.renew(["wait"]).expect(0);
@@ -262,7 +262,7 @@ fn the_refusal_names_the_key_and_the_other_stacks_and_holds_no_healing() {
     sandbox.commit(&[("compose.yaml", &renamed)], "Rename it");
     let cut_off = sandbox.fill("it differs in name; SANDBOX-guest would be cut off");
     sandbox.plan_then_sync(3).output.shows(&[&cut_off, "in a commit of its own"]);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.renew(["sync"]).expect(3);
     sandbox.runs(&["db", "guest", "web"]);
 }

@@ -104,7 +104,7 @@ fn a_project_rename_is_refused_until_it_is_accepted() {
         run.assert_actions(refused).result("app", "refused");
         sandbox.only_changed(&before, &[]);
         // The current release is healed under the old name.
-        sandbox.docker(["rm", "-f", &before["web"][0]]);
+        sandbox.remove_by_force(&before["web"][0]);
         sandbox.docker(["kill", &before["db"][0]]);
         let run = sandbox.renew(["sync"]).expect(3);
         assert_eq!(projects(&sandbox), ["db-old", "web-old"], "{way}: {run}");
@@ -214,7 +214,7 @@ fn a_moved_checkout_renames_its_project_once_accepted() {
     let config = fs::read_to_string(&path).expect("a configuration");
     let dir = |name: &str| format!("\"dir\":\"{}\"", sandbox.fill(name));
     fs::write(&path, config.replace(&dir("SANDBOX"), &dir("SANDBOX-new"))).expect("a file");
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     let run = sandbox.renew(["sync"]).expect(3);
     assert_eq!(projects(&sandbox), ["cache", "db", "web"], "{run}");
     sandbox.only_changed(&before, &["web"]);

@@ -96,7 +96,7 @@ fn a_crashed_container_is_started_as_it_was_and_a_removed_one_has_nothing_to_los
     push(&sandbox, &web("2", QUICK));
     refuses(&sandbox);
     sandbox.runs(&["web"]);
-    shell(&sandbox, "docker rm -f SANDBOX-web-1");
+    sandbox.remove_by_force("SANDBOX-web-1");
     sandbox.plan_then_sync(0);
     assert!(sandbox.version("web").starts_with("web:2 "));
 }

@@ -136,7 +136,7 @@ fn folders_that_are_new_or_come_with_the_commit_block_nothing() {
     sandbox.commit(&[("compose.yaml", &web(2, &more, "")), ("conf/a", "2")], "Update");
     sandbox.plan_then_sync(0).assert_actions("web recreate image");
     // With the container removed too, a missing data folder counts as a fresh start.
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     fs::remove_dir_all(sandbox.host.join("data")).expect("to delete it");
     sandbox.plan_then_sync(0).assert_actions("web start missing");
 }

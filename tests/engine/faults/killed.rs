@@ -194,7 +194,7 @@ fn the_verdict_on_a_killed_healing_is_not_that_of_a_blocked_change() {
     let Some(sandbox) = running(json!({}), &web("1", LASTING)) else { return };
     sandbox.commit(&[("compose.yaml", &web("late", LASTING))], "Its image is missing");
     sandbox.renew(["sync"]).expect(2);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     kill_in_soak(&sandbox);
 
     sandbox.renew(["sync"]).expect(2);

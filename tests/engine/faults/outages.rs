@@ -8,7 +8,7 @@ fn a_host_without_its_remote_still_heals() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.remote_down();
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(1).assert_actions(
         "
         cache  none   settled

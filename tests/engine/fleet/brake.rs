@@ -91,7 +91,7 @@ fn a_braked_host_heals_with_the_good_version_and_a_revert_frees_the_slot() {
     let Some((hosts, etcd)) = with_bad_image() else { return };
     hosts.renew("a", &["sync"]).expect(2);
     hosts.clear_log();
-    hosts.sandbox.docker(["rm", "-f", &hosts.sandbox.fill("SANDBOX-b-web-1")]);
+    hosts.sandbox.remove_by_force("SANDBOX-b-web-1");
     hosts.sandbox.docker(["kill", &hosts.sandbox.fill("SANDBOX-c-web-1")]);
     hosts.renew("b", &["sync"]).expect(3);
     hosts.renew("c", &["sync"]).expect(3);

@@ -59,7 +59,7 @@ fn a_list_that_cannot_be_followed_blocks_changes_and_not_healing() {
         sandbox.commit(&[(ENV, &format!("COMPOSE_FILE=base.yaml:{item}\n"))], "A mistake");
         sandbox.renew(["sync", "--json"]).expect(1).shows(&[words]);
     }
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-wiki-wiki-1")]);
+    sandbox.remove_by_force("SANDBOX-wiki-wiki-1");
     sandbox.renew(["sync"]).expect(1);
     assert!(sandbox.has_env("wiki", "LEVEL=2"));
 }

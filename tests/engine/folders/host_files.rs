@@ -84,7 +84,7 @@ fn an_override_that_any_container_can_write_does_not_count() {
         sandbox.push_stacks(&[("editor", mount)]);
         sandbox.renew(["sync"]).expect(0);
         sandbox.write_beside_wiki(OVERRIDE, &level(3));
-        sandbox.docker(["rm", "-f", &sandbox.ids()["wiki"][0]]);
+        sandbox.remove_by_force(&sandbox.ids()["wiki"][0]);
         sandbox.plan_then_sync(1);
         assert!(sandbox.has_env("wiki", "LEVEL=2"), "{mount}");
         assert!(sandbox.status_warnings().contains("a container can write it"));

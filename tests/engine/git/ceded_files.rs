@@ -19,7 +19,7 @@ fn files_that_leave_git_stay_in_use_until_a_person_moves_them_aside() {
     let advice = "take it out of git again";
     sandbox.plan_then_sync(1).trouble().says("untracked_in_the_way", &["git tracks"], advice);
     sandbox.only_changed(&before, &[]);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.renew(["sync"]).expect(1);
     assert_web_has(&sandbox, "mine");
 

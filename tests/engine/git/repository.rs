@@ -32,7 +32,7 @@ fn a_remote_that_never_answers_does_not_block_healing() {
     let url = format!("http://{}/x.git", silent.local_addr().expect("an address"));
     let remote = sandbox.git(&sandbox.host, &["remote", "get-url", "origin"]);
     sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(1).assert_actions(WEB_IS_DOWN);
     let left = fs::read_dir("/proc").expect("processes").flatten().filter(|process| {
         let line = fs::read(process.path().join("cmdline")).unwrap_or_default();
@@ -78,7 +78,7 @@ fn a_git_lock_blocks_a_pending_change_but_not_healing() {
     let lock = sandbox.host.join(".git/index.lock");
     fs::write(&lock, "").expect("a lock");
     sandbox.docker(["kill", &before["db"][0]]);
-    sandbox.docker(["rm", "-f", &before["cache"][0]]);
+    sandbox.remove_by_force(&before["cache"][0]);
     let output = sandbox.renew(["sync"]).expect(1);
     assert!(output.stderr.contains("index.lock is"), "{output}");
     sandbox.runs(&["cache", "db", "web"]);
@@ -138,7 +138,7 @@ fn a_submodule_is_refused_where_a_service_uses_it() {
     sandbox.settled();
     for used in ["lib/x/conf", "lib/x", "lib"] {
         sandbox.commit(&[("compose.yaml", &mounting(used))], "Use it");
-        sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+        sandbox.remove_by_force(&sandbox.ids()["web"][0]);
         let run = sandbox.plan_then_sync(1);
         run.assert_actions(WEB_IS_DOWN);
         assert!(run.output.stdout.contains("lib/x is a submodule"), "{}", run.output);

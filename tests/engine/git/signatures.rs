@@ -113,7 +113,7 @@ fn a_clone_that_somebody_else_could_change_is_read_and_not_followed() {
     for args in [&["fetch", "-q"][..], &["update-ref", "refs/heads/main", "origin/main"]] {
         sandbox.git(&sandbox.host, &[&["-c", "safe.directory=*"][..], args].concat());
     }
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     let run = sandbox.renew(["sync"]).expect(1);
     assert!(run.stderr.contains("with programs that others can name"), "{run}");
     sandbox.runs(&["cache", "db", "web"]);

@@ -21,7 +21,7 @@ fn what_a_container_writes_stays_through_healing_an_update_and_a_rollback() {
     let status = sandbox.renew(["status", "--json"]).json();
     assert_eq!(status["services"][0]["written_files"], json!(FILES));
 
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(0).result("app", "changed");
     fs::write(sandbox.host.join("README"), "An edit").expect("a file");
     sandbox.draft("data/conf", "better\n");
@@ -52,7 +52,7 @@ fn other_content_in_git_waits_for_a_consent() {
     }
     sandbox.only_changed(&before, &[]);
     assert_ne!(sandbox.renew(["wait", "--timeout", "0"]).code, 0);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.renew(["sync"]).expect(1);
     assert!(sandbox.has_env("web", "LEVEL=1"), "the release is healed meanwhile");
     assert_rows(&sandbox, "a");

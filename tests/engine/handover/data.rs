@@ -47,7 +47,7 @@ fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     sandbox.plan_then_sync(2).assert_actions("a none blocked\n b none refused");
     sandbox.only_changed(&before, &[]);
     assert_sole_writer(&sandbox, "b", "as it ran");
-    sandbox.docker(["rm", "-f", &before["b"][0]]);
+    sandbox.remove_by_force(&before["b"][0]);
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     // Taking the data away from a needs `renew accept`.
@@ -108,7 +108,7 @@ fn a_container_that_shares_data_with_an_orphan_is_healed() {
     sandbox.plan_then_sync(0);
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data")]))], "b leaves");
     sandbox.plan_then_sync(0);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["a"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["a"][0]);
     sandbox.plan_then_sync(0).assert_actions("a start missing\n b none orphan");
     sandbox.settled();
 }

@@ -214,7 +214,7 @@ fn a_taker_waits_for_the_containers_of_a_folder_that_has_left() {
         sandbox.renew(["sync"]).expect(2);
         assert_waits_for_person(&sandbox);
     }
-    sandbox.docker(["rm", "-f", text(&sandbox.container("db"), "/Id")]);
+    sandbox.remove_by_force(text(&sandbox.container("db"), "/Id"));
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["taker"]);
 }

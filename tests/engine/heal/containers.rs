@@ -101,7 +101,7 @@ fn healing_needs_no_registry() {
     let Some(sandbox) = three_running() else { return };
     let before = sandbox.ids();
     sandbox.registry_down();
-    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    sandbox.remove_by_force(&before["db"][0]);
     sandbox.plan_then_sync(0);
     sandbox.runs(&["cache", "db", "web"]);
     sandbox.only_changed(&before, &["db"]);
@@ -129,7 +129,7 @@ fn a_container_that_a_backup_stopped_stays_stopped_and_its_change_waits() {
         .assert_actions("cache recreate config\ndb none stopped\nweb none deferred");
     sandbox.only_changed(&before, &["cache"]);
     // A dependent is healed without it.
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox
         .plan_then_sync(0)
         .assert_actions("cache none settled\ndb none stopped\nweb start missing");

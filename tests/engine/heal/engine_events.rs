@@ -166,7 +166,7 @@ fn a_fault_waits_for_the_run_of_another_process() {
     let listening = Listening::start(&sandbox, json!({}), 0);
     let other = std::fs::File::open(sandbox.state().join("locks/app")).expect("the lock");
     other.lock().expect("a free lock");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     listening.daemon.wait_for_log("begins (engine)");
     wait_for("the parked run", 120, || (sandbox.metric("renew_workers_busy") == 0.0).then_some(()));
     drop(other);

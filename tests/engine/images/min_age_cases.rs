@@ -16,7 +16,7 @@ fn pull_by_hand(sandbox: &Sandbox) {
 }
 
 fn remove_container(sandbox: &Sandbox) {
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
 }
 
 #[test]

@@ -175,7 +175,7 @@ fn a_silent_registry_does_not_keep_one_replica_down() {
     sandbox.commit(&[("compose.yaml", &(stack_via(&front, "1") + "    scale: 2\n"))], "web");
     sandbox.plan_then_sync(0);
     front.be_silent(true);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][1]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][1]);
     let began = Instant::now();
     sandbox.renew(["sync"]).expect(0);
     // Three seconds for renew's client and two for the engine, which by itself waits for 25.
@@ -267,7 +267,7 @@ fn a_pull_that_hangs_does_not_keep_a_stopped_service_down() {
     sandbox.commit(&[("compose.yaml", &stack)], "A registry that hangs");
     let before = sandbox.ids();
     sandbox.docker(["kill", &before["cache"][0]]);
-    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    sandbox.remove_by_force(&before["db"][0]);
     let sync = sandbox.start_renew(["sync"]);
     sandbox.come_up(&["cache", "db"]);
     drop(hangs);

@@ -112,7 +112,7 @@ fn a_definition_goes_ahead_on_the_local_image_and_the_pull_stays_open() {
     assert_eq!(sandbox.version("web"), "web:1 push 1");
     assert_eq!(sandbox.record()["commit"], commit);
 
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     let run = sandbox.plan_then_sync(2);
     assert_eq!(run.assert_actions("web start missing").trouble().reason, refusal);
     assert_eq!(sandbox.record()["delays"][0]["failures"], 2, "the back-off goes on");

@@ -280,7 +280,7 @@ fn the_daemon_obeys_retry_after_and_keeps_healing() {
     let daemon = sandbox.start_renew(["run"]);
     wait_for("the first question", 300, || (front.asked().len() > so_far).then_some(()));
     // It goes on working meanwhile.
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.come_up(&["web"]);
     sandbox.wait_for_runs(3);
     daemon.terminate();

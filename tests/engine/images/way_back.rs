@@ -44,7 +44,7 @@ fn a_bad_build_by_hand_is_rolled_back() {
     sandbox.host_pull();
     by_hand(&sandbox, "build");
     assert_rolled_back(&sandbox);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.plan_then_sync(2);
     assert_eq!(version(&sandbox), "1");
 }

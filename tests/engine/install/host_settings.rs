@@ -125,7 +125,7 @@ fn no_proxy_or_certificate_setting_stops_healing() {
         (&secure, "broken.pem"),
         (&proxy, ":"),
     ] {
-        sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+        sandbox.remove_by_force(&sandbox.ids()["web"][0]);
         let env =
             [("HTTPS_PROXY", proxy), ("SSL_CERT_FILE", authorities), ("SSL_CERT_DIR", authorities)];
         sandbox.renew_with(["sync"], &env).expect(0);
@@ -206,7 +206,7 @@ fn every_client_finds_the_authorities_of_the_system() {
         config["notify"] = json!([{ "url": format!("{url}/notice") }]);
         config["heartbeat"] = json!({ "url": format!("{url}/heartbeat"), "interval": "1s" });
     });
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     let renew = sandbox.renew_command(&["run"], &[("SSL_CERT_DIR", "authorities")]);
     let daemon = crate::support::Running::start(renew);
     wait_for("a notice and a heartbeat", 60, || {

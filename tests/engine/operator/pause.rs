@@ -14,7 +14,7 @@ fn a_paused_service_is_not_healed_until_it_is_resumed() {
         paused.stdout.contains("app: paused until it is resumed: a new\\u{1b} disk"),
         "{paused}"
     );
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.docker(["kill", &before["db"][0]]);
     sandbox.publish("web:2");
     let next = THREE.replace("web:1", "web:2").replace("cache:1", "cache:1\n    hostname: other");

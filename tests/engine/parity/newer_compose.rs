@@ -100,7 +100,7 @@ fn a_network_made_by_hand_is_used_wherever_compose_uses_it() {
         return sandbox.plan_then_sync(2).trouble().says("network_foreign", &[], "external");
     }
     sandbox.plan_then_sync(0).assert_actions("db none adopted\nweb none adopted");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     commit(&sandbox, &stack.replace("web:1", "web:2"));
     sandbox.plan_then_sync(0).assert_actions("db start missing\nweb recreate image");
     assert_connected(&sandbox, "SANDBOX-own");

@@ -84,7 +84,7 @@ fn a_container_is_not_stopped_while_its_dependency_is_unhealthy_or_blocked() {
     sandbox.commit(&[("compose.yaml", &published)], "A port");
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
-    sandbox.docker(["rm", "-f", &before["db"][0]]);
+    sandbox.remove_by_force(&before["db"][0]);
     let held = std::net::TcpListener::bind(address).expect("a port");
     sandbox.commit(&[("compose.yaml", &published.replace("loud", "louder"))], "A label");
     let run = sandbox.plan_then_sync(2);

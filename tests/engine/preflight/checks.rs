@@ -42,7 +42,7 @@ fn a_name_held_by_another_container_blocks_the_change() {
     run.trouble().says("name_taken", &["web", &name, &stranger[..12]], "docker rename");
     sandbox.only_changed(&before, &[]);
     sandbox.runs(&["cache", "db", "web"]);
-    sandbox.docker(["rm", "-f", &stranger]);
+    sandbox.remove_by_force(&stranger);
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &["web"]);
     sandbox.settled();

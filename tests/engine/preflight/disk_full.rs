@@ -78,7 +78,7 @@ fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
     sandbox.commit(&[("compose.yaml", &with_level("low"))], "Level low");
     sandbox.plan_then_sync(0).assert_actions("web recreate config");
     sandbox.only_changed(&before, &["web"]);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.fill_engine_disk(256 << 10);
     sandbox.plan_then_sync(0).assert_actions("web start missing");
     sandbox.forget_reported();
@@ -98,7 +98,7 @@ fn a_change_without_a_pull_succeeds_while_the_engine_can_still_write() {
 
     // A missing container is still attempted, and comes up once there is space.
     sandbox.free_engine_disk();
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.fill_engine_disk(0);
     let full = "no space left on device";
     let run = sandbox.plan_then_sync(2);

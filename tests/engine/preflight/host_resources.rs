@@ -47,7 +47,7 @@ fn an_address_held_by_another_container_blocks_the_change() {
     let stack = in_back(&format!("ipv4_address: {address}"), external);
     let says = ["web", &address, &back, &name, &stranger[..12]];
     obstacle(&sandbox, &stack, ("address_taken", &says, "another address"), || {
-        sandbox.docker(["rm", "-f", &stranger]);
+        sandbox.remove_by_force(&stranger);
     });
     // The gateway's address is taken too.
     let web = sandbox.ids()["web"].clone();
@@ -145,7 +145,7 @@ fn a_reference_to_a_missing_container_blocks_the_change() {
             run.trouble().says("container_missing", &["web", &name, "does not run"], &way);
             sandbox.only_changed(&before, &[]);
         }
-        sandbox.docker(["rm", "-f", &other]);
+        sandbox.remove_by_force(&other);
         sandbox.commit(&[("compose.yaml", &stack.replace(line, "labels: [plain]"))], "Alone");
         sandbox.plan_then_sync(0);
     }

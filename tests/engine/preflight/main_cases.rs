@@ -192,7 +192,7 @@ fn a_blocked_service_is_healed_from_the_current_release() {
         );
         sandbox.only_changed(&before, &[]);
         sandbox.runs(&["web"]);
-        sandbox.docker(["rm", "-f", &before["web"][0]]);
+        sandbox.remove_by_force(&before["web"][0]);
         let action = synced("it is gone");
         assert_eq!((&action["action"], &action["reason"]), (&"start".into(), &"missing".into()));
         sandbox.only_changed(&before, &["web"]);

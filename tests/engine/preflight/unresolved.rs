@@ -64,7 +64,7 @@ fn a_broken_stack_defers_the_other_stacks_of_its_service() {
         sandbox.only_changed(&before, &[]);
         assert_eq!(on_disk(&sandbox), "1", "files and containers change together");
     }
-    sandbox.docker(["rm", "-f", &before["one"][0]]);
+    sandbox.remove_by_force(&before["one"][0]);
     sandbox.plan_then_sync(1).assert_actions("one start missing\n two none settled");
     assert_ne!(sandbox.container("one")["Config"]["Labels"]["level"], "loud", "as it was");
     push(&sandbox, &louder(ONE), TWO, "2", "#!/bin/sh\n");

@@ -122,7 +122,7 @@ fn health_comes_from_the_engine_and_is_unknown_while_that_hangs() {
                 .contains("<h1>0 of 2 services as declared, 1 not working")
         });
         comes_true("the answer of wait", &|| exit_code_now(&sandbox) == 2);
-        shell(&sandbox, "docker rm -f SANDBOX-shop-shop-1");
+        sandbox.remove_by_force("SANDBOX-shop-shop-1");
         comes_true("the metrics", &|| {
             sandbox.renew(["metrics"]).stdout.contains(r#"compose_service="shop",health="down"} 1"#)
         });

@@ -191,7 +191,7 @@ fn an_unset_variable_does_not_block_healing_after_a_takeover() {
     let adopted = sandbox.renew(["sync"]).expect(0);
     assert!(adopted.stdout.contains("nothing sets DB_PASSWORD"), "{adopted}");
     let before = sandbox.ids();
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(0);
     sandbox.only_changed(&before, &["web"]);
     sandbox.runs(&["cache", "db", "web"]);

@@ -69,7 +69,7 @@ fn a_rollback_is_explained_in_one_time_zone_with_complete_commands() {
     let bad = web("command: [sh, -c, 'echo no table; exit 3']");
     sandbox.commit(&[("compose.yaml", &bad)], "A bad web");
     sandbox.renew(["sync"]).expect(2);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     let down = wait_for("an engine that answers status in time", 300, || {
         Some(sandbox.renew(["status"])).filter(|status| status.stdout.contains("web is down"))
     });

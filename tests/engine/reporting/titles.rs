@@ -57,7 +57,7 @@ fn a_title_says_what_happened_and_the_error_comes_before_one_next_step() {
     assert!(advice.lines().next().is_some_and(|it| it.matches("`renew ").count() <= 1), "{failed}");
     deploy(&sandbox, &app("2", ""), 0, &["app updated to 2", "app recovered"]);
 
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-1")]);
+    sandbox.remove_by_force("SANDBOX-web-1");
     sandbox.renew(["sync"]).expect(0);
     expect(&sandbox, &["app healed web"]);
 

@@ -69,7 +69,7 @@ fn the_tracked_files_stay_beside_data_that_was_moved() {
         }
         assert_sees(&sandbox, "single app row");
 
-        sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+        sandbox.remove_by_force(&sandbox.ids()["web"][0]);
         sandbox.renew(["sync"]);
         assert_sees(&sandbox, "single app row");
 

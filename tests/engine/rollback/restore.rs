@@ -68,7 +68,7 @@ fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
     sandbox.only_changed(&after, &[]);
 
     // The current release is still healed.
-    sandbox.docker(["rm", "-f", &after["web"][0]]);
+    sandbox.remove_by_force(&after["web"][0]);
     sandbox.plan_then_sync(2).assert_actions("db none settled\n web start missing");
     assert_eq!(sandbox.restorable_state("web"), was, "healed as it was");
 
@@ -81,7 +81,7 @@ fn a_failed_change_is_rolled_back_exactly_and_quarantined() {
     assert!(sandbox.has_env("db", "A=b"));
     assert_eq!(sandbox.restorable_state("web"), was);
     // `db` now runs a later commit, but `web` is still healed from its own release.
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     sandbox.plan_then_sync(2).assert_actions("db none settled\n web start missing");
     assert_eq!(
         (sandbox.restorable_state("web"), file(&sandbox, "conf/rc")),
@@ -130,7 +130,7 @@ services:
     sandbox.registry_down();
     let after = sandbox.ids();
     sandbox.plan_then_sync(2).result("app", "quarantined").assert_actions("web none quarantined");
-    sandbox.docker(["rm", "-f", &after["web"][0]]);
+    sandbox.remove_by_force(&after["web"][0]);
     sandbox.plan_then_sync(2).assert_actions("web start missing");
     assert_eq!(sandbox.restorable_state("web"), was, "healed from the image that is here");
     sandbox.registry_up();
@@ -366,7 +366,7 @@ fn a_manual_rollback_holds_the_release_until_retry() {
     sandbox.commit(&[("compose.yaml", &bad)], "A bad one");
     sandbox.plan_then_sync(2).result("app", "rolled_back");
     let db = sandbox.ids()["db"][0].clone();
-    sandbox.docker(["rm", "-f", &db]);
+    sandbox.remove_by_force(&db);
     sandbox.renew(["sync"]).expect(2);
     let healed = sandbox.ids()["db"].clone();
     // After an automatic rollback, `rollback` needs `--to`.
@@ -380,7 +380,7 @@ fn a_manual_rollback_holds_the_release_until_retry() {
     sandbox.commit(&[("compose.yaml", &next.replace("LEVEL: \"2\"", "LEVEL: \"3\""))], "More");
     sandbox.plan_then_sync(0).result("app", "held").assert_actions("db none held\n web none held");
     sandbox.only_changed(&held, &[]);
-    sandbox.docker(["rm", "-f", &held["web"][0]]);
+    sandbox.remove_by_force(&held["web"][0]);
     sandbox.plan_then_sync(0).result("app", "held");
     assert_eq!(sandbox.restorable_state("web"), was, "healed as it was");
     sandbox.renew(["retry", "app"]).expect(0);

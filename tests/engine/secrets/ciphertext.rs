@@ -114,7 +114,7 @@ fn a_container_that_ran_with_ciphertext_is_healed_and_not_changed() {
     sandbox.host_pull();
     sandbox.compose(["up", "-d"]);
     sandbox.renew(["sync"]).expect(0);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     sandbox.plan_then_sync(0).assert_actions("db start missing\n web none settled");
     sandbox.commit(&[("compose.yaml", &stack(2, "env_file: db.env"))], "Update");
     sandbox.plan_then_sync(1).assert_actions("db none blocked\n web none settled");

@@ -52,7 +52,7 @@ fn deploys_rotates_and_survives_a_lost_key(tool: Tool) {
 
     push("hunter4third", "b");
     without_key(&sandbox, || {
-        sandbox.docker(["rm", "-f", &before["db"][0]]);
+        sandbox.remove_by_force(&before["db"][0]);
         let run = sandbox.plan_then_sync(1);
         run.trouble().says("decrypt_command", &[".env.sops", "has no key"], "put the key");
         assert!(sandbox.has_env("db", "PASSWORD=hunter3second"), "healed as it ran");

@@ -200,7 +200,7 @@ fn a_sealed_file_rotates_as_a_file_also_after_lost_state_and_leaves_with_its_con
     for (n_files, next) in [(2, "db-1"), (1, "auth-1"), (0, "other-other-1")] {
         sandbox.renew(["sync"]).expect(0);
         shell(&sandbox, &format!("test $(ls state/opened | wc -l) = {n_files}"));
-        sandbox.docker(["rm", "-f", &sandbox.fill(&format!("SANDBOX-{next}"))]);
+        sandbox.remove_by_force(&format!("SANDBOX-{next}"));
     }
 }
 

@@ -57,7 +57,7 @@ fn a_newly_missing_variable_blocks_only_its_own_change() {
     run.assert_actions("db recreate image\n web none blocked");
     run.trouble().says("unset_variable", &["web", "ZEROS"], ".env");
     sandbox.only_changed(&before, &["db"]);
-    sandbox.docker(["rm", "-f", &before["web"][0]]);
+    sandbox.remove_by_force(&before["web"][0]);
     sandbox.plan_then_sync(1).assert_actions("db none settled\n web start missing");
     assert_eq!(sandbox.container("web")["Config"]["Cmd"], json!(["sleep", "100000"]));
 }
@@ -119,7 +119,7 @@ fn a_first_start_with_a_blank_password_or_path_waits_for_accept() {
     }
     sandbox.plan_then_sync(0);
     sandbox.runs(&["dependent", "file", "filled", "mounts", "named", "other"]);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["named"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["named"][0]);
     sandbox.plan_then_sync(0);
     sandbox.runs(&["dependent", "file", "filled", "mounts", "named", "other"]);
 }

@@ -87,7 +87,7 @@ fn an_app_whose_new_address_nginx_has_not_looked_up_is_kept() {
 
     let message = host.undoes("shop", &plain_app(500), &listed("shop", "15s"));
     assert!(message.contains("(status 500)"), "{message}");
-    host.sandbox.docker(["rm", "-f", &first]);
+    host.sandbox.remove_by_force(&first);
     host.write("shop", &plain_app(201), &listed("shop", "4s"));
     host.push();
     assert_eq!(report(&host.sync(2), "shop", "failed")["error"]["reason"], "site_lost");

@@ -40,7 +40,7 @@ fn after_a_kill_the_old_container_outlasts_a_dead_successor_and_the_next_one() {
     assert_eq!(lives(&sandbox), old);
 
     kill_in_overlap(&sandbox);
-    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-1")]);
+    sandbox.remove_by_force("SANDBOX-web-1");
     push(&sandbox, "1", "");
     sandbox.renew(["sync"]).expect(0);
     assert_eq!(lives(&sandbox), old, "git went back, so only the name had to");
@@ -204,7 +204,7 @@ fn a_drain_holds_no_worker() {
     let daemon = sandbox.start_renew(["run"]);
     await_one(&sandbox, "name=_draining_");
     let side = sandbox.fill("SANDBOX-side-side-1");
-    sandbox.docker(["rm", "-f", &side]);
+    sandbox.remove_by_force(&side);
     wait_for("the healing", 240, || Some(()).filter(|()| sandbox.inspect("side").len() == 1));
     assert_eq!(names(&sandbox, "name=_draining_").len(), 1);
     daemon.kill_alone();

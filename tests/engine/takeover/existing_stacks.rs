@@ -197,7 +197,7 @@ fn an_overridden_container_is_recreated_as_declared_once_accepted_or_removed() {
 
     let Some(sandbox) = by_hand(&[("compose.override.yaml", MORE)], &[]) else { return };
     sandbox.plan_then_sync(0).assert_actions(UNTOUCHED);
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     assert!(detail(&sandbox).contains("compose.override.yaml"), "{}", detail(&sandbox));
     sandbox.plan_then_sync(0).assert_actions("db none settled\n web start missing");
     assert!(sandbox.has_env("web", "LEVEL=info"));

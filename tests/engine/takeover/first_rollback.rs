@@ -29,7 +29,7 @@ fn the_refusal_names_the_mounted_files_and_env_files_that_the_new_folder_lacks()
         &sandbox,
         "cd SANDBOX; mkdir app.toml data; touch made.env; cp -a ../tool/copied* ../tool/.env .",
     );
-    sandbox.docker(["rm", "-f", &sandbox.ids()["app"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["app"][0]);
     sandbox.renew(["sync"]);
     assert_eq!(lacking(&sandbox), "app.toml, conf/made, data, made.env, spool/job");
     shell(

@@ -63,7 +63,7 @@ fn containers_of_another_clone_get_valid_advice_and_are_healed_with_their_data()
 
     sandbox.docker(["exec", &sandbox.ids()["db"][0], "sh", "-c", "echo kept >/data/file"]);
     sandbox.plan_then_sync(0).assert_actions("db none adopted\n web none adopted");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["db"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
     sandbox.plan_then_sync(0).assert_actions("db start missing\n web none settled");
     assert_eq!(sandbox.docker(["exec", &sandbox.ids()["db"][0], "cat", "/data/file"]), "kept");
     sandbox.settled();

@@ -103,7 +103,7 @@ pub fn stays_back(sandbox: &Sandbox, code: i32, in_old_folder: &[&str]) {
     let before = sandbox.ids();
     sandbox.plan_then_sync(code);
     sandbox.only_changed(&before, &[]);
-    sandbox.docker(["rm", "-f", &before["app"][0]]);
+    sandbox.remove_by_force(&before["app"][0]);
     sandbox.renew(["sync"]).expect(code);
     is_back(sandbox, in_old_folder);
 }

@@ -136,7 +136,7 @@ fn a_failed_heal_causes_no_rollback() {
     sandbox.plan_then_sync(0);
     // `web` is down, and cannot start while the flag file exists.
     std::fs::write(shared(&sandbox).join("down"), "").expect("a file");
-    sandbox.docker(["rm", "-f", &sandbox.ids()["web"][0]]);
+    sandbox.remove_by_force(&sandbox.ids()["web"][0]);
     let run = sandbox.renew(["sync", "--json"]).expect(2).json();
     assert_eq!(run["services"][0]["result"], "failed");
     assert!(sandbox.has_env("web", "LEVEL=two"), "it is not rolled back");

@@ -196,7 +196,7 @@ impl World {
             Kind::Unpushed | Kind::Override if !self.is_at_rest(index) => {}
             Kind::Unpushed => self.leave_unpushed(index)?,
             Kind::Override => self.override_setting(index)?,
-            Kind::Loss => drop(shell(&self.sandbox, &format!("docker rm -f SANDBOX-{name}-app-1"))),
+            Kind::Loss => self.sandbox.remove_by_force(&format!("SANDBOX-{name}-app-1")),
             Kind::Stop | Kind::Down => self.stop_for_a_while(index, step.kind)?,
             Kind::ByHand => self.by_hand(index)?,
             change => {
