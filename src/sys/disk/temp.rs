@@ -102,6 +102,8 @@ pub fn sweep_dead(files: Files, dir: &Path) -> io::Result<()> {
     for path in files.list(dir)? {
         if is_orphaned(&path) {
             remove_unless_locked(files, &path);
+            // An unfinished replacement is a file.
+            let _ = files.remove(&path);
         }
     }
     Ok(())
@@ -132,7 +134,7 @@ fn is_orphaned(path: &Path) -> bool {
 fn remove_unless_locked(files: Files, path: &Path) {
     let dir = open_dir(files, path);
     if !matches!(dir.as_ref().map(File::try_lock_shared), Some(Err(TryLockError::WouldBlock))) {
-        let _ = files.remove_all(path).or_else(|_| files.remove(path));
+        let _ = files.remove_all(path);
     }
 }
 
@@ -195,6 +197,15 @@ mod tests {
             fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().path()).collect();
         left.sort();
         assert_eq!(left, [ours.path().to_path_buf(), dir.path().join("shop.json")]);
+    }
+
+    #[test]
+    fn the_removal_of_a_folder_spares_a_file_with_such_a_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let notes = dir.path().join("renew~9999999-notes");
+        fs::write(&notes, "somebody's").unwrap();
+        remove_unless_locked(Files::OWN, &notes);
+        assert!(notes.exists());
     }
 
     #[test]
