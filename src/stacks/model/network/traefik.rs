@@ -214,9 +214,12 @@ impl<'r> Parser<'r> {
                 }
                 _ => {}
             }
-            if !self.skip(",") {
-                return self.skip(")").then_some(found);
+            // As in Go, a comma may follow the last argument.
+            let has_comma = self.skip(",");
+            if self.skip(")") {
+                return Some(found);
             }
+            has_comma.then_some(())?;
         }
     }
 
@@ -245,6 +248,8 @@ mod tests {
         for (rule, sites) in [
             ("Host(`A.org`)", "a.org"),
             ("Host(`a`, `b`)", "a b"),
+            ("Host(`a`,) || Host(`b`, \n)", "a b"),
+            ("Host(`a`,,)", ""),
             (" host( \"a\" )\n|| Host(`b`) && PathPrefix(`/x`) ", "a b/x"),
             ("(Host(`a`) || Host(`b`)) && (Path(`/x`) || PathPrefix(`/y`))", "a/x a/y b/x b/y"),
             ("PathPrefix(`/x`) && Host(`a`) && !PathPrefix(`/x/admin`)", "a/x"),
