@@ -51,24 +51,13 @@ impl Rerouting {
 
 impl TraefikPorts {
     fn of(declared: &Value) -> TraefikPorts {
-        let mut labels = labels(declared);
-        labels.retain(|label, _| label.to_ascii_lowercase().starts_with("traefik."));
-        if !traefik::is_addressed(&labels) {
-            return TraefikPorts::default();
-        }
-        let mut ports = TraefikPorts { uses_lowest_exposed: true, ..TraefikPorts::default() };
-        for (label, value) in labels {
-            let label = label.to_ascii_lowercase();
-            ports.uses_lowest_exposed &= !label.contains(".loadbalancer.server.");
-            if label.ends_with(".loadbalancer.server.port")
-                && let Ok(number) = value.trim().parse()
-            {
-                let is_udp = label.starts_with("traefik.udp.");
-                let protocol = if is_udp { Protocol::Udp } else { Protocol::Tcp };
-                ports.by_label.insert(label, (number, protocol));
-            }
-        }
-        ports
+        let labels = labels(declared);
+        let by_label = traefik::port_labels(&labels).into_iter();
+        let by_label = by_label.filter_map(|(label, number, protocol)| {
+            Some((label, (number.parse().ok()?, protocol)))
+        });
+        let uses_lowest_exposed = traefik::uses_lowest_exposed(&labels);
+        TraefikPorts { by_label: by_label.collect(), uses_lowest_exposed }
     }
 
     fn all(&self, exposed: &[u16]) -> InnerPorts {
@@ -88,10 +77,14 @@ mod tests {
     use super::*;
 
     /// `a=80` is the port of Traefik's service `a`, and `on` or `off` the value of `traefik.enable`.
+    /// `>a` is a router that leads to `a`.
     fn definition(words: &str) -> Value {
         let label = |word: &str| match word.split_once('=') {
             Some((name, port)) => {
                 (format!("traefik.http.services.{name}.loadBalancer.server.port"), json!(port))
+            }
+            None if word.starts_with('>') => {
+                (format!("traefik.http.routers.{}.service", word.len()), json!(word[1..]))
             }
             None => ("traefik.enable".to_owned(), json!((word == "on").to_string())),
         };
@@ -116,6 +109,11 @@ mod tests {
             ("a=80", "a=81 off", &[]),
             ("a=80 off", "a=81", &[]),
             ("a=90", "a=http", &[]),
+            ("a=80", "a=9999 >api@internal", &[]),
+            (">api@internal", "a=9999 >api@internal", &[]),
+            ("a=90", ">api@internal", &[]),
+            ("a=80", "a=81 >api@internal >a@docker", &[81]),
+            ("a=80 b=90 >a", "a=80 b=81 >a", &[]),
         ] {
             let rerouting = Rerouting::between(&definition(old), &definition(new));
             let ports = rerouting.new_ports(&listened, &[443, 80]);

@@ -59,18 +59,15 @@ impl Routes {
     fn add_proxied(&mut self, service: &Value) {
         let (mut proxied, environment) = (Routes::default(), &service["environment"]);
         let labels = labels(service);
-        let has_traefik = traefik::is_addressed(&labels);
-        let is_routed = has_traefik || environment["VIRTUAL_HOST"].is_string();
+        let is_routed =
+            traefik::uses_lowest_exposed(&labels) || environment["VIRTUAL_HOST"].is_string();
         proxied.add(environment["VIRTUAL_PORT"].as_str().unwrap_or_default(), "tcp");
+        for (_, number, protocol) in traefik::port_labels(&labels) {
+            proxied.add(number, protocol.name());
+        }
         for (label, value) in &labels {
-            let label = label.to_ascii_lowercase();
-            if has_traefik && label.starts_with("traefik.") {
-                if label.ends_with(".loadbalancer.server.port") {
-                    proxied
-                        .add(value, if label.starts_with("traefik.udp.") { "udp" } else { "tcp" });
-                }
-            } else if let (true, Some((_, rest))) =
-                (label.starts_with("caddy"), value.split_once("upstreams"))
+            if label.to_ascii_lowercase().starts_with("caddy")
+                && let Some((_, rest)) = value.split_once("upstreams")
             {
                 // Caddy's labels have `{{upstreams 8080}}`, `{{upstreams https}}` or
                 // `{{upstreams}}`.
@@ -104,6 +101,7 @@ mod tests {
     fn published_and_routed_ports_are_found() {
         let model = json!({ "services": { "vpn": { "ports": [{ "target": 9091 }] } } });
         let port = "traefik.http.services.a.loadBalancer.server.port";
+        let target = "traefik.http.routers.a.service";
         for (service, numbers, uses_exposed_port) in [
             (
                 json!({ "ports": [{ "target": 53, "published": "5353", "protocol": "udp" }] }),
@@ -115,6 +113,8 @@ mod tests {
             (json!({ "labels": { port: "3000", "traefik.enable": "false" } }), vec![], false),
             (json!({ "labels": { port: "3000", "traefik.enable": "False" } }), vec![], false),
             (json!({ "labels": { "traefik.enable": "true" } }), vec![], true),
+            (json!({ "labels": { port: "3000", target: "api@internal" } }), vec![], false),
+            (json!({ "labels": { target: "api@internal" } }), vec![], false),
             (
                 json!({ "labels": { "caddy_0.reverse_proxy": "{{upstreams http 8080}}" } }),
                 vec![8080],

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::plan::ServiceKey;
 use crate::decide::sites::Site;
+use crate::sys::net::ports::Protocol;
 use crate::text::url::UrlParts;
 
 /// The most alternatives of a rule, and the deepest nesting. Real rules stay far below both.
@@ -55,8 +56,52 @@ pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<
     routers
 }
 
+/// Returns true if Traefik may send traffic to the service of this lower-case `name` and `protocol`, or,
+/// without a name, to the one that it makes up. It does not if each router here names another, such
+/// as `api@internal`. A container without routers gets one from Traefik, or from a file.
+fn is_used(labels: &BTreeMap<String, String>, protocol: &str, name: Option<&str>) -> bool {
+    let mut targets: BTreeMap<String, Option<String>> = BTreeMap::new();
+    for (label, value) in labels {
+        let label = label.to_ascii_lowercase();
+        if let ["traefik", of, "routers", router, option] =
+            label.splitn(5, '.').collect::<Vec<_>>()[..]
+            && of == protocol
+        {
+            let target = targets.entry(router.to_owned()).or_default();
+            if option == "service" {
+                *target = Some(value.trim().trim_end_matches("@docker").to_ascii_lowercase());
+            }
+        }
+    }
+    let leads_there = |target: &String| name.map_or(!target.contains('@'), |name| name == target);
+    targets.is_empty() || targets.values().any(|target| target.as_ref().is_none_or(leads_there))
+}
+
+/// The labels that give a port to a service in use, in lower case, each with its value and protocol.
+pub fn port_labels(labels: &BTreeMap<String, String>) -> Vec<(String, &str, Protocol)> {
+    let mut found = Vec::new();
+    for (label, value) in labels.iter().filter(|_| !is_disabled(labels)) {
+        let label = label.to_ascii_lowercase();
+        if let ["traefik", of, "services", name, "loadbalancer.server.port"] =
+            label.splitn(5, '.').collect::<Vec<_>>()[..]
+            && is_used(labels, of, Some(name))
+        {
+            let protocol = if of == "udp" { Protocol::Udp } else { Protocol::Tcp };
+            found.push((label.clone(), value.trim(), protocol));
+        }
+    }
+    found
+}
+
+/// Returns true if Traefik takes the lowest exposed port, since no label names one.
+pub fn uses_lowest_exposed(labels: &BTreeMap<String, String>) -> bool {
+    let names_server =
+        |label: &String| label.to_ascii_lowercase().contains(".loadbalancer.server.");
+    is_addressed(labels) && !labels.keys().any(names_server) && is_used(labels, "http", None)
+}
+
 /// Returns true if there are labels for Traefik, and they do not disable it.
-pub fn is_addressed(labels: &BTreeMap<String, String>) -> bool {
+fn is_addressed(labels: &BTreeMap<String, String>) -> bool {
     labels.keys().any(|label| label.to_ascii_lowercase().starts_with("traefik."))
         && !is_disabled(labels)
 }
