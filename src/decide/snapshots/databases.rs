@@ -92,6 +92,11 @@ pub(crate) fn is_server(compose_service: &str, image: &str) -> bool {
     is_database(last_name(image)) || is_database(compose_service)
 }
 
+/// Returns true for a port on which a database usually listens.
+pub(crate) fn is_usual_port(number: u16) -> bool {
+    PORTS.contains(&number.to_string().as_str())
+}
+
 /// Returns true for Redis or Valkey itself, by its `image` or the `program` that it runs, and not for a
 /// tool beside one.
 pub(crate) fn is_cache(image: &str, program: &str) -> bool {

@@ -13,16 +13,14 @@
 //! data or is a declared dependency has no time limit, since a backup may take long.
 //!
 //! A neighbour that depends on the failing container never excuses it, because its trouble may be a
-//! result of the failure. Nor does one that is in a crash loop or exits by design.
+//! result of the failure. Nor does one that is in a crash loop or exits by design. A bystander
+//! of another stack does only while somebody keeps it stopped.
 
 use std::ops::Range;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::readiness::Readiness;
-
-/// The time that docker gives a container to stop.
-const USUAL_STOP: TimeDelta = TimeDelta::seconds(10);
 
 /// The ways in which a neighbour explains a failure, the weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +59,7 @@ pub(crate) enum Relation {
     ChangedToo,
     /// No dependency is declared. Many stacks omit them, so there may be one all the same.
     Other,
-    /// The failing container neither needs nor names it, and it belongs to another stack.
+    /// It belongs to another stack, is no database, and the failing container does not name it.
     Bystander,
 }
 
@@ -116,10 +114,8 @@ pub(crate) fn excuse(
     match of.state {
         _ if of.relation == Relation::Dependent => None,
         NeighbourState::Completed | NeighbourState::Looping => None,
-        // The deployment of another stack does not explain the crashes before it. But a database may have
-        // been down for long.
-        NeighbourState::Running { begun, .. }
-            if of.relation == Relation::Bystander && !of.holds_data && at < begun - USUAL_STOP =>
+        NeighbourState::Running { .. } | NeighbourState::Crashed(_)
+            if of.relation == Relation::Bystander =>
         {
             None
         }

@@ -94,7 +94,7 @@ fn only_a_neighbour_that_the_old_version_needed_excuses_a_failure() {
         (Other, running(901, 898), false, well, 1010, None),
         (Other, running(899, 899), false, unwell, 1010, Some(Unready)),
         (Bystander, running(1100, 1100), false, well, 1010, None),
-        (Bystander, running(1100, 1100), true, well, 1010, Some(Unready)),
+        (Bystander, running(1000, 1000), true, well, 1010, None),
         (Dependent, running(1001, 1001), false, well, 1010, None),
         (Dependency, sick(1005), false, well, 1010, Some(Unready)),
         (Dependency, sick(1005), false, well, 1126, None),
@@ -132,9 +132,9 @@ fn a_neighbour_excuses_only_starts_from_before_it_came_up() {
         (Dependency, Proven(at(1005)), 1004, Some(Unready)),
         (Dependency, Proven(at(1005)), 1006, None),
         (Other, Proven(at(1005)), 1006, None),
-        (Bystander, Unknown, 1049, Some(Unready)),
-        (Bystander, Probable(at(1005)), 1004, Some(Doubtful)),
-        (Bystander, Probable(at(1005)), 1006, None),
+        (Bystander, Unknown, 1049, None),
+        (Other, Probable(at(1005)), 1004, Some(Doubtful)),
+        (Other, Probable(at(1005)), 1006, None),
     ] {
         let neighbour =
             Neighbour { relation, state: running(1001, 1001), holds_data: false, readiness };

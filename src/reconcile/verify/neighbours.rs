@@ -35,6 +35,7 @@ use super::undeclared_needs::Caller;
 use crate::clients::Clients;
 use crate::decide::needs::{Edge, Graph};
 use crate::decide::plan::ServiceKey;
+use crate::decide::snapshots::databases;
 use crate::decide::verdict::RESTARTS_MAX;
 use crate::decide::verdict::excuse::{
     ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
@@ -226,6 +227,10 @@ impl Poll<'_> {
         // `Other` and `ChangedToo` both mean that no `depends_on` connects the two.
         let is_stranger = matches!(relation, Relation::Other | Relation::ChangedToo)
             && !self.caller.calls(container, &seen);
+        if is_stranger && container.project != setting.key.project && !is_database(container, &seen)
+        {
+            relation = Relation::Bystander;
+        }
         // Two kinds of neighbour always look as if they had just started, and would excuse every
         // crash: a worker that exits by design, and a container that crashes from the same change.
         // A worker that is no stranger counts as such only from its second restart.
@@ -236,19 +241,17 @@ impl Poll<'_> {
             NeighbourState::Running { .. } | NeighbourState::Crashed(_) if keeps_restarting => {
                 state = NeighbourState::Looping;
             }
-            NeighbourState::Running { since, begun, sick_since } => {
+            NeighbourState::Running { since, begun, .. } => {
                 // `proves` below takes a neighbour as ready if it had `begun` before the old
                 // version came up. Treating it as just started prevents that.
                 if setting.unverified.contains(&container.key()) {
                     *begun = self.now;
                 }
-                // A stranger from another stack is a mere bystander, unless its health check fails.
-                if is_stranger && container.project != setting.key.project && sick_since.is_none() {
-                    relation = Relation::Bystander;
-                }
-                // Readiness is looked up only where it matters. A dependent never excuses, and a
-                // neighbour beside which the old version came up is known to be ready.
-                if relation != Relation::Dependent && !setting.times.proves(*begun) {
+                // Readiness is looked up only where it matters. A dependent and a bystander never
+                // excuse, and a neighbour beside which the old version came up is known to be ready.
+                if ![Relation::Dependent, Relation::Bystander].contains(&relation)
+                    && !setting.times.proves(*begun)
+                {
                     let standing = if is_stranger { Standing::Stranger } else { Standing::Needed };
                     readiness = self.readiness(container, &seen, standing, *since, history)?;
                 }
@@ -340,6 +343,13 @@ fn is_long_up(neighbour: &Container, listed_at: DateTime<Utc>, setting: &Setting
     neighbour.state == State::Running
         && !StatusText::Unhealthy.is_in(&neighbour.status)
         && (is_proven || changed - started_by > timeout)
+}
+
+/// Returns true if the name, the image or an exposed port of a container speaks of a database.
+fn is_database(listed: &Container, seen: &Inspected) -> bool {
+    databases::is_server(&listed.compose_service, &seen.image_ref)
+        || databases::is_database(&listed.name) && listed.compose_service.is_empty()
+        || seen.exposed_ports.iter().copied().any(databases::is_usual_port)
 }
 
 /// Returns true for a worker that exits by design and is restarted: its last exit was clean, and it
