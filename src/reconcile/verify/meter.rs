@@ -85,7 +85,7 @@ impl Meter {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn finish(mut self, clients: &Clients<'_>) -> Result<Work, Problem> {
+    pub fn work(&mut self, clients: &Clients<'_>) -> Result<Work, Problem> {
         let last = Reading::of(clients, [&self.id])?.pop_first();
         Ok(last.map_or(Work::Idle, |(_, last)| self.work_until(&last, Duration::ZERO)))
     }

@@ -5,6 +5,10 @@
 //! rollback in the middle of that could ruin the data. So renew measures the processor and disk use
 //! of both for some seconds. If either is busy, that excuses `web`: it is left running, and a later
 //! run judges it. If it does not come up, it counts as stalled, and a person has to decide.
+//!
+//! A late container without data has nothing to ruin, but may be compiling its assets, which the old
+//! version would have to do again. It is spared for ten minutes at most, and only while one lasting
+//! process works. Then it goes back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,6 +45,8 @@ const WINDOW: Duration = Duration::from_secs(10);
 const WINDOW_MIN: Duration = Duration::from_secs(3);
 /// How long after its timeout a container may stay busy before it counts as stalled.
 const PATIENCE: TimeDelta = TimeDelta::minutes(30);
+/// How long after its timeout a container without data may stay busy before it goes back.
+const PATIENCE_WITHOUT_DATA: TimeDelta = TimeDelta::minutes(10);
 
 /// The reason given for not rolling a stalled change back.
 const STALLED: &str = "it or its database was found at work: it may be crashing under a supervisor, or migrating data";
@@ -49,6 +55,8 @@ const STALLED: &str = "it or its database was found at work: it may be crashing 
 pub struct WorkCheck {
     /// The meters, each with the compose service that it speaks for and the name of its container.
     meters: Vec<(ServiceKey, String, Meter)>,
+    /// The late containers without data. After `WINDOW_MIN`, only those with lasting work are left.
+    starting: Vec<(Container, Meter)>,
     /// The containers whose health check has not passed in time.
     overdue: Vec<Container>,
     /// The monotonic and the wall time at which the measurement began.
@@ -72,6 +80,7 @@ impl WorkCheck {
     ) -> Result<WorkCheck, Problem> {
         let clients = scope.cx.clients;
         let (mut meters, mut overdue, mut window) = (Vec::new(), Vec::new(), WINDOW_MIN);
+        let mut starting = Vec::new();
         for (key, verdict) in &applied.verdicts {
             // Late means that it runs but was not ready in time: the URL stayed silent, or its
             // health check or port never came up. One in `verified` was ready before its soak.
@@ -102,6 +111,13 @@ impl WorkCheck {
                 // databases that it uses.
                 let own = Some(container).filter(|own| holds_data(scope, own, &attempt.goal.files));
                 let mut writers: Vec<Container> = own.into_iter().cloned().collect();
+                if is_late
+                    && own.is_none()
+                    && !has_outlasted(scope, plan, key, &seen, PATIENCE_WITHOUT_DATA)
+                {
+                    starting
+                        .extend(Meter::start(clients, &seen.id)?.map(|it| (container.clone(), it)));
+                }
                 if is_late {
                     writers.extend(databases(scope, plan, key, &seen)?);
                 }
@@ -115,7 +131,7 @@ impl WorkCheck {
             }
         }
         let began = (clients.clock.monotonic(), clients.clock.now());
-        Ok(WorkCheck { meters, overdue, began, window, sites })
+        Ok(WorkCheck { meters, starting, overdue, began, window, sites })
     }
 
     /// Waits for the end of the measurement. The compose services that are at work, or have come up
@@ -126,14 +142,12 @@ impl WorkCheck {
         plan: &Plan,
         applied: &mut Applied,
     ) -> Resumable<()> {
-        if self.meters.is_empty() {
+        let clients = scope.cx.clients;
+        let elapsed = clients.clock.monotonic() - self.began.0;
+        self.poll_meters(scope, elapsed)?;
+        if self.meters.is_empty() && self.starting.is_empty() {
             return Ok(());
         }
-        let clients = scope.cx.clients;
-        for (.., meter) in &mut self.meters {
-            meter.poll(clients)?;
-        }
-        let elapsed = clients.clock.monotonic() - self.began.0;
         let (mut is_over, mut undecided) = (elapsed >= self.window, BTreeMap::new());
         // Look at the overdue containers again. One that has come up after all is spared, and the
         // others are still late.
@@ -159,8 +173,7 @@ impl WorkCheck {
             return Err(poll_again(clients, PAUSE_MAX));
         }
         // The measurement is over. Decide for each compose service whether its work spares it.
-        for (key, (work, worker)) in self.busiest(scope)? {
-            let mut why = format!("{worker} is at work, and may be migrating data");
+        for (key, (work, mut why)) in self.busiest(scope)? {
             let seen = late.iter().find(|(late, _)| *late == key).map(|(_, seen)| seen);
             let problem = seen.map(|seen| lack(scope, applied, &key, seen)).transpose()?.flatten();
             match seen.zip(problem) {
@@ -190,17 +203,45 @@ impl WorkCheck {
         Ok(())
     }
 
+    /// Keeps the meters up to date. A container without data is dropped as soon as no process of it has
+    /// worked throughout, so that its rollback hardly waits. Otherwise it gets the whole `WINDOW`.
+    fn poll_meters(&mut self, scope: RunScope<'_>, elapsed: Duration) -> Result<(), Problem> {
+        let clients = scope.cx.clients;
+        for (.., meter) in &mut self.meters {
+            meter.poll(clients)?;
+        }
+        for (container, mut meter) in std::mem::take(&mut self.starting) {
+            if elapsed < WINDOW_MIN {
+                meter.poll(clients)?;
+            } else if meter.work(clients)? != Work::Lasting {
+                continue;
+            } else if self.overdue.iter().all(|it| it.id != container.id) {
+                self.window = WINDOW;
+                self.overdue.push(container.clone());
+            }
+            self.starting.push((container, meter));
+        }
+        Ok(())
+    }
+
     /// Ends the measurement. Returns for each compose service the highest level of work (idle,
-    /// short-lived, lasting) among its meters, with the name of the container that does it.
+    /// short-lived, lasting) among its meters, with a sentence on the container that does it.
     fn busiest(
         &mut self,
         scope: RunScope<'_>,
     ) -> Result<BTreeMap<ServiceKey, (Work, String)>, Problem> {
         let mut busiest: BTreeMap<ServiceKey, (Work, String)> = BTreeMap::new();
-        for (key, name, meter) in self.meters.drain(..) {
-            let work = meter.finish(scope.cx.clients)?;
+        for (key, name, mut meter) in self.meters.drain(..) {
+            let work = meter.work(scope.cx.clients)?;
             if busiest.get(&key).is_none_or(|(most, _)| work > *most) {
-                busiest.insert(key, (work, name));
+                busiest
+                    .insert(key, (work, format!("{name} is at work, and may be migrating data")));
+            }
+        }
+        for (container, _) in self.starting.drain(..) {
+            if busiest.get(&container.key()).is_none_or(|(most, _)| *most == Work::Idle) {
+                let why = format!("{} is at work, and may still be starting", container.name);
+                busiest.insert(container.key(), (Work::Lasting, why));
             }
         }
         Ok(busiest)
@@ -259,16 +300,22 @@ fn is_stalled(
     seen: &Inspected,
     work: Work,
 ) -> bool {
-    let record = &plan.observation.record;
-    let changed_at =
-        record.attempt(key).and_then(|it| it.began).into_iter().chain(seen.created).min();
-    let past_patience =
-        changed_at.and_then(|changed_at| (scope.now() - changed_at - PATIENCE).to_std().ok());
     work == Work::ShortLived
-        || work == Work::Lasting
-            && past_patience
-                .is_some_and(|past_patience| past_patience >= scope.service.verify.timeout)
-        || record.pending.baseline.stalled.contains(&seen.id.0)
+        || work == Work::Lasting && has_outlasted(scope, plan, key, seen, PATIENCE)
+        || plan.observation.record.pending.baseline.stalled.contains(&seen.id.0)
+}
+
+/// Returns true if the change of a container has begun longer ago than its timeout and `patience`.
+fn has_outlasted(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    key: &ServiceKey,
+    seen: &Inspected,
+    patience: TimeDelta,
+) -> bool {
+    let began = plan.observation.record.attempt(key).and_then(|it| it.began);
+    let changed_at = began.into_iter().chain(seen.created).min();
+    changed_at.is_some_and(|at| at + patience + scope.service.verify.timeout <= scope.now())
 }
 
 /// Returns true if a container that was late now passes its health check, and listens.
