@@ -133,6 +133,20 @@ impl Engine {
         self.completed(found)
     }
 
+    /// The running containers in the host's network.
+    pub(crate) fn on_host_network(&self) -> Result<Vec<Container>, EngineError> {
+        let filters = escape(&json!({ "network": ["host"] }).to_string());
+        match self.read::<Vec<wire::Listed>>(&format!("/containers/json?filters={filters}")) {
+            Err(EngineError::Refused { .. }) => self.running_containers(),
+            listed => Ok(listed?.into_iter().map(Container::from).collect()),
+        }
+    }
+
+    /// The containers of compose services that have a label of this name.
+    pub(crate) fn labelled(&self, label: &str) -> Result<Vec<Container>, EngineError> {
+        self.list(label, |labels| labels.contains_key(PROJECT) && is_of_a_service(labels))
+    }
+
     /// The containers of any kind, running or not, that mount one of these volumes or paths of the host.
     /// Podman finds only the volumes, so the caller has to know the engine before it asks for a path.
     pub(crate) fn mounting(

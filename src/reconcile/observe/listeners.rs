@@ -33,14 +33,20 @@ pub fn poll(clients: &Clients<'_>, container: &Inspected) -> Result<Option<Sight
     let mut sight = Sight::default();
     let is_on_host = container.network_mode == "host";
     let is_client = provider_of(container).is_some();
-    let siblings = siblings(clients, container)?;
+    // A container that holds all sockets itself spares the search for siblings among those of the host.
+    let own = if open.is_empty() {
+        OpenSockets::default()
+    } else {
+        OpenSockets::of(container.id.as_str())
+    };
+    let holds_all = open.iter().all(|socket| own.holds(socket) == Holds::Yes);
+    let siblings = if holds_all { Vec::new() } else { siblings(clients, container)? };
     if !is_on_host && siblings.is_empty() {
         sight.listened.own = open.iter().map(Socket::port).collect();
         return Ok(Some(sight));
     }
     // The namespace is shared, so find out who holds each socket. `Holds::Perhaps` means that renew
     // cannot tell, which is always so for the other users of the host's network.
-    let own = OpenSockets::of(container.id.as_str());
     let others = Vec::from_iter(siblings.iter().map(|it| (it, OpenSockets::of(it.id.as_str()))));
     for socket in &open {
         let strongest = others.iter().map(|(_, theirs)| theirs.holds(socket)).max();

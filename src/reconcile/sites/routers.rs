@@ -3,7 +3,7 @@
 
 use crate::clients::Clients;
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::State;
+use crate::docker::engine::{Container, State};
 use crate::problem::{Problem, ROUTER_TAKEN};
 use crate::stacks::model::network::{sites, traefik};
 use crate::stacks::stack::Stack;
@@ -28,18 +28,17 @@ pub fn clashes(
             );
         }
     }
-    if own.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut others = clients.engine()?.all_compose_containers()?;
-    others.retain(|it| it.state == State::Running);
-    others.retain(|it| stacks.iter().all(|stack| stack.project() != it.project));
-    let others =
-        Vec::from_iter(others.iter().map(|it| (it, traefik::routers(&it.key(), &it.labels))));
     let mut warnings = Vec::new();
     for (key, (name, router)) in own {
-        let rival = others.iter().find(|(_, all)| all.get(&name).is_some_and(|it| *it != router));
-        let Some((rival, _)) = rival else { continue };
+        let others = clients.engine()?.labelled(&format!("traefik.http.routers.{name}.rule"))?;
+        let is_rival = |other: &&Container| {
+            other.state == State::Running
+                && stacks.iter().all(|stack| stack.project() != other.project)
+                && traefik::routers(&other.key(), &other.labels)
+                    .get(&name)
+                    .is_some_and(|it| *it != router)
+        };
+        let Some(rival) = others.iter().find(is_rival) else { continue };
         let message = format!(
             "{} defines the Traefik router {name}, and {} does so differently; Traefik drops both",
             key.service, rival.name
