@@ -97,6 +97,13 @@ impl Engine {
         Ok(listed.into_iter().map(Container::from).collect())
     }
 
+    /// The same, sorted by project, and with what a mere listing gets wrong put right.
+    pub(crate) fn whole_host(&self) -> Result<Vec<Container>, EngineError> {
+        let mut containers = self.every_container()?;
+        containers.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
+        self.completed(containers)
+    }
+
     /// The images that containers of any kind were made from, running or not.
     ///
     /// # Errors

@@ -18,6 +18,7 @@ use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
 use crate::decide::snapshots::Method;
+use crate::docker::engine::Container;
 use crate::maps::IntoMap;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -225,9 +226,10 @@ impl DataScanner<'_> {
         stoppable: &Keys,
     ) -> Result<DataScan, Problem> {
         let (mut scan, mut optional) = (DataScan::default(), Vec::new());
+        let host = self.cx.clients.engine()?.whole_host()?;
         // Measure everything. Data that a list names is required, and the rest is optional.
         for (folder, wanted) in listed {
-            match (self.measure(wanted, stoppable), &wanted.origin) {
+            match (self.measure(wanted, &host, stoppable), &wanted.origin) {
                 (part, Origin::Named) => scan.parts.extend(part?),
                 (Ok(part), _) => optional.extend(part),
                 (Err(problem), _) => scan.leave_out(folder, problem)?,
@@ -263,7 +265,12 @@ impl DataScanner<'_> {
     }
 
     /// Checks and measures one volume or folder; `None` if it does not exist yet.
-    fn measure(&self, wanted: &Wanted, stoppable: &Keys) -> Result<Option<Part>, Problem> {
+    fn measure(
+        &self,
+        wanted: &Wanted,
+        host: &[Container],
+        stoppable: &Keys,
+    ) -> Result<Option<Part>, Problem> {
         let Wanted { data, declaring, origin } = wanted;
         if let Origin::Unfit(obstacle) = origin {
             return Err(obstacle.clone());
@@ -273,7 +280,9 @@ impl DataScanner<'_> {
             return Err(impossible(&denied.message, denied.resolution.clone()));
         }
         let Some(place) = self.obstacles().place(data)? else { return Ok(None) };
-        let users = Users::of(self.cx.clients.engine()?, &[&place], |key| stoppable.contains(key))?;
+        let users = Users::among(self.cx.clients.engine()?, host, &[&place], |key| {
+            stoppable.contains(key)
+        })?;
         check_users(self.service, &users).map_err(|(why, resolution)| match origin {
             Origin::Named => impossible(why, resolution),
             Origin::Found | Origin::Unfit(_) => impossible(format!("{data}: {why}"), resolution),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, ContainerMount, Engine};
+use crate::docker::engine::{Container, ContainerMount, Engine, State};
 use crate::problem::Problem;
 use crate::sys::disk::fs::real;
 
@@ -29,18 +29,33 @@ impl Users {
         places: &[&Path],
         is_own: impl Fn(&ServiceKey) -> bool,
     ) -> Result<Users, Problem> {
+        Users::among(engine, &engine.whole_host()?, places, is_own)
+    }
+
+    /// The same among `all` containers of the host.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn among(
+        engine: &Engine,
+        all: &[Container],
+        places: &[&Path],
+        is_own: impl Fn(&ServiceKey) -> bool,
+    ) -> Result<Users, Problem> {
         let mut users = Users { own: Vec::new(), foreign_writer: None };
-        for container in engine.all_compose_containers()?.into_iter().filter(|it| is_own(&it.key()))
-        {
-            if !reaching(engine, &container, places)?.is_empty() {
-                users.own.push(container);
+        for container in all.iter().filter(|it| !it.project.is_empty() && it.is_of_a_service()) {
+            if is_own(&container.key()) && !reaching(engine, container, places)?.is_empty() {
+                users.own.push(container.clone());
             }
         }
-        for container in engine.running_containers()? {
+        let runs = |it: &&Container| {
+            matches!(it.state, State::Running | State::Paused | State::Restarting)
+        };
+        for container in all.iter().filter(runs) {
             if users.own.iter().all(|own| own.id != container.id)
-                && Users::writes(engine, &container, places)?
+                && Users::writes(engine, container, places)?
             {
-                users.foreign_writer = Some(container);
+                users.foreign_writer = Some(container.clone());
                 break;
             }
         }
