@@ -62,6 +62,20 @@ fn a_lasting_process_excuses_for_half_an_hour() {
 }
 
 #[test]
+fn a_lasting_process_without_data_gets_ten_minutes_and_then_goes_back() {
+    let Some(sandbox) = running(&verify("3s", "0s"), &[&service("web", IDLE, &[])]) else { return };
+    push(&sandbox, &[&service("web", WORK, &[CHECK])]);
+    for minutes in [8, 11] {
+        assert!(sync(&sandbox, 0, "unverified").to_string().contains("may still be starting"));
+        let mut record = sandbox.record();
+        let began = Utc::now() - TimeDelta::minutes(minutes);
+        record["attempts"][&sandbox.id]["web"]["began"] = json!(began);
+        sandbox.store_record(&record);
+    }
+    sync(&sandbox, 2, "rolled_back");
+}
+
+#[test]
 fn a_database_that_listens_while_it_loads_after_a_copy_excuses_its_client() {
     if !needs::root() {
         return;

@@ -146,10 +146,10 @@ fn is_kept_while_its_database_is_busy(name: &str) {
 }
 
 #[test]
-fn neither_a_busy_container_without_data_nor_a_costly_health_check_delays_a_rollback() {
+fn neither_short_commands_without_data_nor_a_costly_health_check_delay_a_rollback() {
     let costly = "healthcheck: {test: [CMD-SHELL, \"i=0; while [ $$i -lt 30000 ]; do i=$$((i+1)); \
                   done; exit 1\"], interval: 1s, timeout: 20s, retries: 1}";
-    for (script, more) in [(WORK, &[CHECK][..]), (IDLE, &[DATA, costly])] {
+    for (script, more) in [(super::busy::SHORT_COMMANDS, &[CHECK][..]), (IDLE, &[DATA, costly])] {
         let web = service("web", &format!(": old; {IDLE}"), &more[..more.len() - 1]);
         let Some(sandbox) = running(&verify("5s", "0s"), &[&web]) else { return };
         push(&sandbox, &[&service("web", script, more)]);
