@@ -15,7 +15,7 @@ use crate::state::record::stops::Stop;
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::{Compared, Position, Prospect};
 use crate::state::runs::running_change::RunningChange;
-use crate::state::sites::{DebtStage, KnownSites};
+use crate::state::sites::KnownSites;
 use crate::state::{Attempt, Pause, Record, StateDir, pause};
 
 /// What the engine shows of each service, by name.
@@ -60,7 +60,7 @@ pub(crate) struct ServiceAnswers {
     pub overrides: BTreeSet<String>,
     /// The tracked files that have been written in a writable mount.
     pub written_files: BTreeSet<String>,
-    /// Its sites, with their last replies and their debts.
+    /// Its sites, with their last replies.
     pub sites: KnownSites,
     observed_own_project: Option<String>,
     /// True if a run has changed it for the head.
@@ -129,21 +129,20 @@ impl ServiceAnswers {
         Ok((ServiceAnswers { at: now, ..answers }, record))
     }
 
-    /// Lets the sites that owe an answer count against the compose services that serve them. They are
+    /// Lets the sites that a change has touched count against the compose services that serve them. They are
     /// no part of a comparison, since the run of a proxy finds them too.
     pub(super) fn with_sites(mut self, sites: KnownSites, record: &Record) -> ServiceAnswers {
-        for (name, site, debt) in sites.debts() {
+        for (name, site, touch) in sites.touched() {
             for key in &site.servers {
                 let Some(Some(position)) = self.positions.get_mut(key) else { continue };
                 // A site that was seen silent before its stack stopped is not known to be well.
-                let is_awaited = debt.stage == DebtStage::Open
-                    || debt.stage == DebtStage::Dormant && site.was_silent();
-                match (&debt.stage, &*position) {
-                    (_, Position::Matches | Position::LacksUpdate(_)) if is_awaited => {
+                let is_awaited = !touch.is_dormant || site.was_silent();
+                match (&site.loss, &*position) {
+                    (None, Position::Matches | Position::LacksUpdate(_)) if is_awaited => {
                         *position = Position::waits(WaitsFor::Verification);
                     }
-                    (_, Position::Failed(..)) | (DebtStage::Open | DebtStage::Dormant, _) => {}
-                    (DebtStage::Lost(loss), _) => {
+                    (_, Position::Failed(..)) | (None, _) => {}
+                    (Some(loss), _) => {
                         let why =
                             record.hide_secrets(&site.describe_loss(name).unwrap_or_default());
                         let may_pass = site.is_to_be_asked_anew();
@@ -250,6 +249,11 @@ impl ServiceAnswers {
             (Some(_), None) if git == AgainstGit::Matches => Health::Stopped,
             _ => Health::Unknown,
         };
+        // A site that has died by itself counts as a health check that fails.
+        let mut lost = self.sites.sites.values().filter(|site| site.is_lost_by_itself());
+        let is_silent = key.is_some_and(|key| lost.any(|site| site.servers.contains(key)));
+        let runs = matches!(health, Health::Running | Health::Healthy);
+        let health = if runs && is_silent { Health::Unhealthy } else { health };
         let is_missed =
             health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
         let mut stops = self.sight.iter().flat_map(|sight| &sight.stops);

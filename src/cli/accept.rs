@@ -45,6 +45,8 @@ Accepting that lets all services follow the branch.
 It lets renew delete a container that has a database outside every mount. That
 consent holds for good, for that path of that compose service.
 
+It forgets the lost sites of the service, until they answer again.
+
 A commit can accept an edited mount, a renamed project, a changed network, such
 a file or such a database too. `renew status` gives the line.
 
@@ -69,6 +71,8 @@ struct AcceptedPart {
     accepted: Vec<DangerPart>,
     /// Those that an earlier call has lifted.
     accepted_before: Vec<DangerPart>,
+    /// The lost sites that it has forgotten.
+    forgotten_sites: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -128,19 +132,28 @@ fn accept(
     let (mut parts, mut problems) = (Vec::new(), Vec::new());
     verb::with_incoming(file, names, stop, |clients, request, services| {
         for (name, service) in names.iter().zip(services) {
-            let Accepted { now, before } = match reconcile::accept(clients, request, service) {
-                Ok(accepted) => accepted,
-                Err(problem) => {
-                    problems.push(problem);
-                    continue;
-                }
-            };
+            let Accepted { now, before, forgotten } =
+                match reconcile::accept(clients, request, service) {
+                    Ok(accepted) => accepted,
+                    Err(problem) => {
+                        problems.push(problem);
+                        continue;
+                    }
+                };
             for danger in &now {
                 actor.record(request.config, "accept", Some(name), &danger.describe());
             }
+            for site in &forgotten {
+                actor.record(request.config, "accept", Some(name), &format!("{site} is gone"));
+            }
             let [accepted, accepted_before] =
                 [&now, &before].map(|all| all.iter().map(DangerPart::from).collect());
-            parts.push(AcceptedPart { name: name.clone(), accepted, accepted_before });
+            parts.push(AcceptedPart {
+                name: name.clone(),
+                accepted,
+                accepted_before,
+                forgotten_sites: forgotten,
+            });
             // Nobody has seen yet what the older branch would refuse for the others.
             if now.iter().any(|danger| danger.kind == DangerKind::BranchMovedBack) {
                 break;
@@ -153,13 +166,17 @@ fn accept(
 
 fn summary(services: &[AcceptedPart]) -> Vec<String> {
     let mut lines = Vec::new();
-    for AcceptedPart { name, accepted, accepted_before } in services {
+    for AcceptedPart { name, accepted, accepted_before, forgotten_sites } in services {
         for (label, dangers) in [("accepted", accepted), ("accepted before", accepted_before)] {
             lines.extend(
                 dangers.iter().map(|danger| format!("{name}: {label}: {}", danger.message)),
             );
         }
-        if accepted.is_empty() && accepted_before.is_empty() {
+        let forgotten = forgotten_sites.iter();
+        lines.extend(
+            forgotten.map(|site| format!("{name}: forgotten until it answers again: {site}")),
+        );
+        if accepted.is_empty() && accepted_before.is_empty() && forgotten_sites.is_empty() {
             lines.push(format!("{name}: nothing is refused that could be accepted"));
         }
     }

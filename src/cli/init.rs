@@ -109,8 +109,8 @@ Example:
   cd /srv/stacks && renew --config /etc/renew/renew.json init
 ";
 
-const SITES: &str = "\"verify\": {\"sites\": true} undoes a change after which a site no longer \
-                     answers through this host's proxy. See docs/proxy.md.";
+const SITES: &str = "renew undoes a change after which a site no longer answers through this \
+                     host's proxy, and tells you of a site that dies later. See docs/proxy.md.";
 const NEXT: &str = "`renew doctor`, `renew plan`, then `renew sync`";
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {

@@ -175,7 +175,9 @@ fn start_daemon(
         let sight = reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
         sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
     };
-    let ended = daemon::run_with(setup, poll, Arc::new(listen), check_tags);
+    let watch_sites =
+        |config: &Config| reconcile::watch_sites(&clients(&CLOCK, config, Stop::default()), config);
+    let ended = daemon::run_with(setup, poll, Arc::new(listen), check_tags, watch_sites);
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {

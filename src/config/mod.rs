@@ -39,8 +39,9 @@ pub use sections::policy::{DataSharing, Drain, EffectivePolicy};
 pub use sections::push::PushSettings;
 pub use sections::self_update::{SELF_LEASE, SelfUpdate};
 pub(crate) use sections::service::VariableFile;
-pub use sections::service::{ByCommit, Health, Service, Timeouts, Verify};
+pub use sections::service::{ByCommit, Health, Service, Timeouts};
 pub use sections::snapshot::Snapshot;
+pub use sections::verify::{Check, Verify};
 pub use value::choice::{
     FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow,
     UpdateChannel, UpdateMethod, UpdateMode,

@@ -12,3 +12,4 @@ pub(super) mod self_update;
 pub(super) mod service;
 pub(super) mod snapshot;
 pub(super) mod stack;
+pub(super) mod verify;

@@ -20,6 +20,7 @@ mod reload;
 mod requests;
 mod run_ids;
 mod shutdown;
+mod sites;
 mod supervisor;
 mod systemd;
 mod updates;
@@ -61,6 +62,7 @@ use queries::Queries;
 use reload::Reloader;
 use run_ids::RunTracker;
 use shutdown::Shutdown;
+use sites::WatchSites;
 use supervisor::Supervisor;
 use systemd::{Systemd, count_services};
 use updates::Updates;
@@ -120,16 +122,23 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let listen = setup.listen_to_engine;
     let listen_to_engine: Arc<ListenAndWatch> =
         Arc::new(move |config, faults, _| listen(config, faults));
-    run_with(setup, |_| BTreeMap::new(), listen_to_engine, |_, _| Ok(()))
+    run_with(
+        setup,
+        |_| BTreeMap::new(),
+        listen_to_engine,
+        |_, _| Ok(()),
+        |_| Duration::from_secs(3600),
+    )
 }
 
 /// The same, with a way to find the health of containers, which is otherwise unknown, a listener
-/// that watches it, and a way to look for newer tags.
+/// that watches it, and ways to look for newer tags and to ask the sites.
 pub(crate) fn run_with(
     setup: Setup<'_>,
     poll: PollEngine,
     listen_to_engine: Arc<ListenAndWatch>,
     check_tags: CheckTags,
+    watch_sites: WatchSites,
 ) -> Result<Option<Succession>, Problem> {
     let Setup { clock, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
@@ -176,6 +185,7 @@ pub(crate) fn run_with(
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
         outdated::follow(&mut supervisor, &daemon.config, &queries, check_tags);
+        sites::ensure(&mut supervisor, &daemon.shared, watch_sites);
         updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;

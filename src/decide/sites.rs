@@ -1,12 +1,14 @@
 //! A *site* is a host name with a path, which this host's reverse proxy serves. This module reads
 //! the address of one, and `reply` says what counts as an answer.
 
+mod lock;
 mod origin;
 mod reply;
 
 use std::fmt;
 
 use crate::text::url::UrlParts;
+pub(crate) use lock::{Lock, Locks};
 pub(crate) use origin::{HTTP_PORT, HTTPS_PORT, Origin};
 pub(crate) use reply::{Destination, Pace, Precedent, Reply, Screen};
 

@@ -44,10 +44,10 @@ pub(super) fn check(host: Host<'_>) -> Vec<Finding> {
 fn cost_of(namespace: Namespace) -> &'static str {
     match namespace {
         Namespace::Network => {
-            "changes with health.local_url or verify.sites are refused, and a port that a program of the host has is noticed only at the start"
+            "no site is asked, changes with health.local_url or verify.sites are refused, and a port that a program of the host has is noticed only at the start"
         }
         Namespace::Pid => {
-            "changes with verify.ports or a signal are refused, and renew sees neither compose run by hand nor a disk that is mounted later"
+            "no port is checked, changes with verify.ports or a signal are refused, and renew sees neither compose run by hand nor a disk that is mounted later"
         }
         Namespace::Uts => "`hosts`, leases and notices may go by another name",
     }

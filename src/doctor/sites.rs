@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use super::finding::{DEADLINE, Finding, Host};
 use crate::decide::proxy_programs::{self, Lookup};
-use crate::decide::sites::{Precedent, Screen};
+use crate::decide::sites::Screen;
 use crate::docker::engine::State;
 use crate::problem::{Problem, SITE_SILENT, SITE_UNCHECKED};
+use crate::reconcile::sites::asking::{Asked, ask_known};
 use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Asked, Proxies, ask_by, is_on_host};
+use crate::reconcile::sites::proxies::{Proxies, is_on_host};
 use crate::reconcile::{self, Inspection, ServiceFacts};
 use crate::sys::threads::overlap::side_by_side;
 
@@ -24,16 +25,15 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
         return findings;
     }
     // The check of the engine has reported if it does not answer.
-    let Ok(proxies) = Proxies::find(clients, facts.sites.iter()) else { return findings };
+    let Ok(proxies) = Proxies::find(clients, facts.sites.iter(), []) else { return findings };
     let timeout = config.service(name).map_or(DEADLINE, |it| DEADLINE.min(it.health.timeout));
     let replies = side_by_side(&facts.sites, |named| {
-        let endpoints = proxies.endpoints_for(named, None);
-        let is_asked = endpoints.is_empty() || !proxies.is_at_rest(named);
-        is_asked.then(|| ask_by(endpoints, named, Precedent::Open, timeout))
+        let is_asked = proxies.endpoints_for(named, None).is_empty() || !proxies.is_at_rest(named);
+        is_asked.then(|| ask_known(&proxies, named, None, timeout))
     });
     for (named, asked) in facts.sites.iter().zip(replies) {
         let at_rest = || Ok(format!("{} is not asked while its stack does not run", named.site));
-        findings.push(match asked.map_or_else(at_rest, |asked| judge(&proxies, named, asked)) {
+        findings.push(match asked.map_or_else(at_rest, |asked| judge(&proxies, named, &asked)) {
             Ok(message) => Finding::ok(CHECK, message),
             Err(problem) => Finding::warn(CHECK, problem),
         });
@@ -42,7 +42,7 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
 }
 
 /// Says that a site is protected, or why it is not.
-fn judge(proxies: &Proxies, named: &StackSite, asked: Asked<'_>) -> Result<String, Problem> {
+fn judge(proxies: &Proxies, named: &StackSite, asked: &Asked<'_>) -> Result<String, Problem> {
     let (site, reply) = (&named.site, asked.reply);
     let Some(endpoint) = asked.endpoint else {
         let ports = Vec::from_iter(site.origins().iter().map(|it| it.port().to_string()));
@@ -119,7 +119,7 @@ fn lacks_sites(inspection: &Inspection) -> bool {
 
 /// The warning that the sites of the running proxies are unknown; `None` if none runs.
 fn unseen(Host { clients, .. }: Host<'_>) -> Option<Problem> {
-    let proxies = Proxies::on_usual_ports(clients).ok()?;
+    let proxies = Proxies::of_host(clients, [].into_iter()).ok()?;
     // Behind a tunnel a proxy publishes no port. nginx may as well serve mere files.
     let running = proxies.containers.iter().filter(|it| it.state == State::Running);
     let by_image = running.filter(|it| {

@@ -137,6 +137,8 @@ pub struct RunDetails<'a> {
     pub(crate) change_warnings: Vec<String>,
     /// True if its lost site has not answered, and is no longer named or checked.
     pub(crate) has_dropped_site: bool,
+    /// The last time at which a lost site of it has answered again.
+    pub(crate) site_recovered_at: Option<DateTime<Utc>>,
     /// What runs, in a sentence, if it had an error or no verdict.
     pub runs_now: Option<String>,
     /// The same in a word.

@@ -120,11 +120,10 @@ impl EventLine {
         self.reason == Cause::NeedsApproval.key()
     }
 
-    /// The reason. One is named after a setting that a user of `verify.sites` may not have, and is explained.
+    /// The reason. One is named after a setting that a user of `verify.sites` may not have, and is put in words.
     pub(crate) fn reason_for_people(&self) -> String {
         let is_silence = self.reason == Cause::LocalUrl.key();
-        let meaning = if is_silence { " (a site or URL does not answer)" } else { "" };
-        format!("{}{meaning}", self.reason)
+        if is_silence { "a site or URL does not answer".to_owned() } else { self.reason.clone() }
     }
 
     /// The values of `notify[].on` that select this line.

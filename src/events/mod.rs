@@ -25,11 +25,13 @@ pub(crate) use event::{Aside, PAUSE, Remedy};
 pub use event::{Event, RunDetails, RunEvent};
 pub(crate) use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};
-pub(crate) use stream::{has_pause, own_problems, publish_checks, publish_disks, publish_stops};
+pub(crate) use stream::{
+    has_pause, own_problems, publish_checks, publish_disks, publish_sites, publish_stops,
+};
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
 pub(crate) use title::{Deed, Serving};
 pub use transitions::Novelty;
-pub(crate) use transitions::watched::Checks;
+pub(crate) use transitions::watched::{Checks, SiteGroup};
 
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use super::disks::disks;
 use super::event::{Event, PAUSE};
 use super::history::{HistoryUpdate, store_pass};
 use super::line::{EventLevel, EventLine, EventName};
-use super::transitions::watched::Checks;
+use super::transitions::watched::{Checks, SiteGroup};
 use super::transitions::{News, Novelty, Occasion};
 use crate::config::{Config, Retention};
 use crate::decide::outcome::Outcome;
@@ -70,6 +70,17 @@ pub(crate) fn publish_stops(
 ) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
     distribute(&StateDir::at(&config.state_dir), at, &|news| news.stops(service, overdue));
+}
+
+/// Publishes the state of the sites that were `lost_at` one time between changes.
+pub(crate) fn publish_sites(
+    config: &Config,
+    now: DateTime<Utc>,
+    lost_at: DateTime<Utc>,
+    group: &SiteGroup,
+) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
+    distribute(&StateDir::at(&config.state_dir), at, &|news| news.sites(lost_at, group));
 }
 
 /// Publishes the free space of the disks. The engine's `images` lie in this folder, if that is known.

@@ -3,6 +3,7 @@
 
 mod asides;
 mod deferral;
+mod endings;
 pub(super) mod watched;
 
 use std::collections::BTreeSet;
@@ -130,7 +131,8 @@ impl<'a> News<'a> {
         if run.problem.is_some() {
             self.set(concern, run.problem.as_ref());
         } else if !undecided {
-            self.recover(&concern, self.ending(&concern, run, deed));
+            let open = self.open.iter().find(|open| open.concern == concern);
+            self.recover(&concern, endings::ending(open, run, deed));
         }
         if let Some(request) = run.details.and_then(|it| it.approval.as_ref()) {
             let message =
@@ -231,27 +233,6 @@ impl<'a> News<'a> {
             changed.msg += &format!("; that ends {}", title::of_open(ended));
         }
         self.close(concern, ending);
-    }
-
-    /// The way in which a run without a problem ends that of a service.
-    fn ending(&self, concern: &Concern, run: &RunEvent<'_>, deed: Option<&Deed>) -> Ending {
-        let open = self.open.iter().find(|open| open.concern == *concern);
-        let was_refused =
-            open.is_some_and(|it| it.event.as_deref() == Some(EventName::Refused.name()));
-        let has_lost_subject = open
-            .zip(run.details)
-            .is_some_and(|(open, details)| !open.compose_services.is_subset(&details.deployed));
-        let works = matches!(run.result, Outcome::Ok | Outcome::Changed)
-            || matches!(deed, Some(Deed::Healed(_) | Deed::WentBack { .. }));
-        match deed {
-            Some(Deed::TakenDown) => Ending::Removed,
-            _ if run.details.is_some_and(|it| it.has_dropped_site) => Ending::SiteDropped,
-            _ if open.is_some_and(|it| SITE_LOST.is(&it.problem.reason)) => Ending::Recovered,
-            _ if was_refused => Ending::NoLongerRefused,
-            _ if !works => Ending::Superseded,
-            _ if has_lost_subject => Ending::SubjectGone,
-            _ => Ending::Recovered,
-        }
     }
 
     /// Gives each lost notice a line, and keeps the last one open for the status. Its end has no
@@ -435,7 +416,9 @@ impl<'a> News<'a> {
             (Concern::Service(_), title) => {
                 format!("{}: {ended} has ended", title.unwrap_or("recovered"))
             }
-            (Concern::Component(name), Some(_)) => format!("the {name} has room again"),
+            (Concern::Component(name), Some(_)) if concern.is_of_disk() => {
+                format!("the {name} has room again")
+            }
             (_, Some(title)) => format!("{title}; its last problem: {quoted}"),
             (_, None) => format!("recovered from: {quoted}"),
         };

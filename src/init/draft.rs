@@ -182,7 +182,6 @@ impl Draft {
         if top.join(".gitmodules").is_file() {
             self.repo.insert("submodules", true.into());
         }
-        self.defaults.insert("verify", serde_json::json!({ "ports": true, "sites": true }));
         if container::is_inside() {
             require_same("the working tree", top)?;
             // No first sync by hand comes before the daemon.

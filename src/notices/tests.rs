@@ -385,7 +385,7 @@ fn a_person_hears_of_a_failure_once_and_first_what_runs() {
         "{text}"
     );
     let text = body(line(json!({"reason": "local_url"})));
-    assert!(text.contains("Reason: local_url (a site or URL does not answer)"), "{text}");
+    assert!(text.contains("Reason: a site or URL does not answer"), "{text}");
     let actions = &mut failure.change.as_mut().unwrap().actions;
     actions.push(actions[0].clone());
     actions[1].compose_service = "worker".into();

@@ -23,8 +23,8 @@ later_causes! {
     SITE_UNCHECKED = "site_unchecked" in Running: "List an address that reaches the app under `sites` in `x-renew`, or give the app a health check.";
     /// A change has given a site another class of status, or has removed it. That fails nothing.
     SITE_CHANGED = "site_changed" in Running: "Nothing is needed if that was intended. Otherwise revert the commit.";
-    /// A site answered before a change, and [has not answered since](rules/sites.md#a-lost-site).
-    SITE_LOST = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers.";
+    /// A site has answered before, and [stays silent](rules/sites.md#a-lost-site).
+    SITE_LOST = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers, or with `renew accept NAME`.";
     /// `renew rollback` or a newer commit has [ended the wait for a verdict](rules/sites.md#a-fix-wins-at-once), so the run was skipped.
     WAIT_ENDED = "wait_ended" in Running: "Nothing is needed. The rollback or the newer commit follows.";
     /// Two stacks define one router of Traefik differently, so Traefik drops both.

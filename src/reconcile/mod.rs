@@ -73,7 +73,7 @@ pub use run::pause::describe as pause_in_words;
 pub(crate) use snapshots::cover::Cover;
 pub(crate) use snapshots::places::unmounted_entries;
 pub(crate) use verify::coverage::Gap;
-pub(crate) use watch::watch_checks;
+pub(crate) use watch::{watch_checks, watch_sites};
 
 // These belong to lower layers. Rust programs know them by this path.
 pub use crate::answers::{Incident, IncidentKind};

@@ -152,10 +152,11 @@ pub(crate) fn announce_rollback(
     let (Some(change), Ok(record)) = (change, state.record(service)) else { return release_id };
     let before_change = release_before(&change, &record);
     let release_id = release_id.or(before_change);
-    let has_debts = || KnownSites::of(&state, service).is_ok_and(|it| it.debts().next().is_some());
+    let awaits_site =
+        || KnownSites::of(&state, service).is_ok_and(|it| it.touched().next().is_some());
     let is_changing = before_change.is_some() || has_unreleased_attempt(&record);
     if change.by.is_alive()
-        && (is_changing || record.pending.sites.is_some() || has_debts())
+        && (is_changing || record.pending.sites.is_some() || awaits_site())
         && find_release(&state, service, &record, release_id).is_ok()
     {
         wanted_rollback::post(&state, service, now);

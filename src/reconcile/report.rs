@@ -183,6 +183,8 @@ pub struct Remarks {
     /// True if a person has stopped a container of the service, or taken it down.
     pub(crate) has_stops: bool,
     pub(crate) lost_sites: LostSites,
+    /// The last time at which a lost site of the service has answered again.
+    pub(crate) site_recovered_at: Option<DateTime<Utc>>,
 }
 
 /// Whether a run leaves its service with a lost site.
@@ -207,6 +209,7 @@ impl Remarks {
             has_unhealthy,
             has_stops,
             lost_sites,
+            site_recovered_at,
         } = self;
         let unasked = unasked.into_iter().map(|(image, failure)| {
             let LookupFailure { why, resolution, kind } = failure;
@@ -224,6 +227,7 @@ impl Remarks {
             has_unhealthy,
             has_stops,
             lost_sites,
+            site_recovered_at,
         }
     }
 }

@@ -71,8 +71,8 @@ use plan::Plan;
 use preview::predict_run;
 use progress::{Progress, Stage};
 use scope::{LockedRecord, RunScope};
-use sites::debts;
 use sites::overtaking::Overtaker;
+use sites::touches;
 use skipped_rollback::SkippedRollbacks;
 use snapshots::data_record;
 use targets::settings;
@@ -350,7 +350,7 @@ impl Run {
                 answers::announce_change(cx.config);
             }
             if is_news || !report.tried.is_empty() {
-                debts::wake_debtors(cx, name);
+                touches::wake_waiting(cx, name);
             }
         }
         Ok(Some(report))

@@ -1,11 +1,12 @@
-//! Watches for the outages that fail no run: a container that stays unhealthy or stopped, and a disk
-//! that fills up. It only publishes what it finds, and changes nothing.
+//! Watches for the outages that fail no run: a container that stays unhealthy or stopped, a site that
+//! dies, and a disk that fills up. It only publishes what it finds, and changes nothing.
 //!
 //! A pass (one fetch and a run of each chosen service) checks for these when it ends, and asks the
 //! engine only if its runs have given a reason. The daemon also polls the health checks whenever
 //! the engine reports an unhealthy container, and then for as long as a container is unhealthy.
 
 mod excuses;
+mod sites;
 mod stops;
 mod unhealthy;
 
@@ -19,6 +20,7 @@ use crate::reconcile::observe::engine_outage::is_unreachable;
 use crate::reconcile::report::{Outcome, Report, ServiceReport};
 use crate::state::StateDir;
 use crate::state::images::engine_folder;
+pub(crate) use sites::watch_sites;
 
 /// The time between two polls of a service that has an unhealthy container, or an open problem of
 /// that kind.
@@ -34,7 +36,7 @@ pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Dur
 }
 
 /// After a pass, polls the services that may have an unhealthy container, or for which one was
-/// announced and may have recovered. Does the same for stops on purpose.
+/// announced and may have recovered. Does the same for stops on purpose and for sites.
 pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Report) {
     let open = events::own_problems(config);
     let is_suspect = |run: &&ServiceReport| {
@@ -57,6 +59,7 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
             poll_stops(clients, config, &run.name, &open);
         }
     }
+    sites::after(clients, config, report);
 }
 
 /// Checks the free disk space after a pass. The engine's image folder is kept in the state

@@ -1,23 +1,23 @@
-//! What renew knows of the sites of one service: their last replies, and which of them owe an answer.
+//! What renew knows of the sites of one service: their last answers, and which of them are lost.
 //!
 //! This is a file of its own, and no part of the record, because the run of a proxy finds out about
 //! the sites of other services, whose locks it does not have. All such files share one short lock.
 
+mod earlier;
+mod site;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::Path;
 
-use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::{HTTPS_PORT, Precedent, Reply, Site};
+use crate::decide::sites::Site;
 use crate::problem::{Problem, SITE_LOST};
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
 use crate::sys::disk::files::Files;
 use crate::text::list::join_first;
+pub(crate) use site::{ASK_AGAIN, Answer, Heard, KnownSite, LastReply, Loss, Place, Touch};
 
 pub(super) const FOLDER: &str = "sites";
 
@@ -26,74 +26,8 @@ pub(super) const FOLDER: &str = "sites";
 pub(crate) struct KnownSites {
     format: FileFormat<1>,
     /// By their names, as messages show them.
+    #[serde(deserialize_with = "earlier::read")]
     pub sites: BTreeMap<String, KnownSite>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct KnownSite {
-    /// Its address for a visitor, without a query.
-    pub link: String,
-    /// The compose services that may serve it.
-    pub servers: Keys,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last: Option<LastReply>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub debt: Option<Debt>,
-}
-
-/// What came of the last request for a site.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct LastReply {
-    pub at: DateTime<Utc>,
-    /// As in "status 502".
-    pub words: String,
-    /// The port on which it has answered; `None` if the reply was no answer.
-    pub answered_on: Option<u16>,
-}
-
-/// The answer that a site owes: it answered before a change, and nobody has seen it answer after it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Debt {
-    /// The time of its last answer.
-    pub answered_at: DateTime<Utc>,
-    /// The status of that answer.
-    pub status: u16,
-    /// Its port, unless an earlier version of renew has asked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub port: Option<u16>,
-    /// The compose service that took that request.
-    pub proxy: ServiceKey,
-    /// The address of the host at which it did, unless an earlier version of renew has asked.
-    pub address: Option<IpAddr>,
-    /// The end of the last change that bears on the site. Its time to answer counts from there.
-    pub since: DateTime<Utc>,
-    /// The other services whose changes bear on it, such as that of the proxy.
-    pub parties: BTreeSet<String>,
-    /// A likely cause and its remedy, in words.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hint: Option<String>,
-    pub stage: DebtStage,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum DebtStage {
-    /// The site still has time.
-    Open,
-    /// It cannot be asked, because its stack is stopped or not deployed yet.
-    Dormant,
-    Lost(Loss),
-}
-
-/// The circumstances in which a site was found lost.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Loss {
-    pub at: DateTime<Utc>,
-    /// The commit that was being deployed.
-    pub commit: String,
-    /// The changes since its last answer, each with the way to take it back. Both are words.
-    pub changes: BTreeMap<String, String>,
 }
 
 impl StateFile for KnownSites {
@@ -143,110 +77,89 @@ impl KnownSites {
         Ok(known)
     }
 
-    /// The sites that owe an answer.
-    pub fn debts(&self) -> impl Iterator<Item = (&String, &KnownSite, &Debt)> {
-        self.sites.iter().filter_map(|(name, site)| Some((name, site, site.debt.as_ref()?)))
+    /// The sites that a change has touched since their last answer.
+    pub fn touched(&self) -> impl Iterator<Item = (&String, &KnownSite, &Touch)> {
+        self.sites.iter().filter_map(|(name, site)| Some((name, site, site.touch.as_ref()?)))
     }
 
-    /// The debt of one `site`.
-    pub fn debt_of(&self, site: &Site) -> Option<&Debt> {
-        self.sites.get(&site.to_string())?.debt.as_ref()
+    /// The last answer of one `site`.
+    pub fn answer_of(&self, site: &Site) -> Option<&Answer> {
+        self.sites.get(&site.to_string())?.answer.as_ref()
     }
 
     /// The lost sites.
     pub fn losses(&self) -> impl Iterator<Item = (&String, &KnownSite, &Loss)> {
-        self.sites.iter().filter_map(|(name, site)| Some((name, site, site.loss()?)))
-    }
-
-    /// The problem that names the lost sites, the changes of their rounds, and the ways back.
-    pub fn problem(&self) -> Option<Problem> {
-        let (mut parts, mut changes) = (Vec::new(), BTreeMap::new());
-        for (name, site, loss) in self.losses() {
-            parts.extend(site.describe_loss(name));
-            changes.extend(&loss.changes);
-        }
-        let mut message = (!parts.is_empty()).then(|| join_first(&parts, "; "))?;
-        if !changes.is_empty() {
-            let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
-            message += &format!("; changed in that round: {all}");
-        }
-        let ways_back = BTreeSet::from_iter(changes.into_values().map(String::as_str));
-        let mut advice = Vec::from_iter(ways_back);
-        advice.push("or push a fix; each run asks again");
-        let advice = advice.join("; ");
-        Some(Problem::engine(SITE_LOST.cause(), message, advice.trim_start_matches("or ")))
+        self.sites.iter().filter_map(|(name, site)| Some((name, site, site.loss.as_ref()?)))
     }
 }
 
-impl Debt {
-    /// The answer beside which the replies of its site are judged.
-    pub fn precedent(&self) -> Precedent {
-        Precedent::Answered { status: self.status, port: self.port.unwrap_or(HTTPS_PORT) }
+/// The problem that names some `lost` sites, the changes since their last answers, and the ways back.
+/// `accept` is the command that forgets them.
+pub(crate) fn problem<'s>(
+    lost: impl Iterator<Item = (&'s String, &'s KnownSite, &'s Loss)>,
+    accept: &str,
+) -> Option<Problem> {
+    let (mut parts, mut changes, mut is_of_change) = (Vec::new(), BTreeMap::new(), false);
+    for (name, site, loss) in lost {
+        parts.extend(site.describe_loss(name));
+        changes.extend(&loss.changes);
+        is_of_change |= site.touch.is_some();
     }
-}
-
-impl KnownSite {
-    pub fn loss(&self) -> Option<&Loss> {
-        match &self.debt.as_ref()?.stage {
-            DebtStage::Lost(loss) => Some(loss),
-            DebtStage::Open | DebtStage::Dormant => None,
-        }
+    let mut message = (!parts.is_empty()).then(|| join_first(&parts, "; "))?;
+    if !changes.is_empty() {
+        let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
+        let when = if is_of_change { "in that round" } else { "since then" };
+        message += &format!("; changed {when}: {all}");
     }
-
-    /// Says what is wrong with the site of this `name`, if it is lost.
-    pub fn describe_loss(&self, name: &str) -> Option<String> {
-        let debt = self.loss().and(self.debt.as_ref())?;
-        let reply = self.last.as_ref().map_or("no reply", |last| &last.words);
-        let hint = String::from_iter(debt.hint.iter().map(|hint| format!("; {hint}")));
-        let before = Reply::stored(debt.status);
-        Some(format!(
-            "{name} answered before a change ({before}), and is down since ({reply}){hint}"
-        ))
-    }
-
-    /// Returns true if its last request has got no answer.
-    pub fn was_silent(&self) -> bool {
-        self.last.as_ref().is_some_and(|last| last.answered_on.is_none())
-    }
-
-    /// Returns true if a change that may have mended it has ended since it was last asked.
-    pub fn is_to_be_asked_anew(&self) -> bool {
-        let asked_at = self.last.as_ref().map(|last| last.at);
-        self.debt.as_ref().is_some_and(|debt| asked_at < Some(debt.since))
-    }
-
-    /// Takes note of a reply, unless a later one is known. An answer ends the debt that it has outlived.
-    pub fn hear(&mut self, reply: &LastReply) {
-        if reply.answered_on.is_some() {
-            self.debt.take_if(|debt| debt.since <= reply.at);
-        }
-        if self.last.as_ref().is_none_or(|last| last.at <= reply.at) {
-            self.last = Some(reply.clone());
-        }
-    }
+    let mut advice = Vec::from_iter(BTreeSet::from_iter(changes.into_values().cloned()));
+    let mend =
+        if is_of_change { "push a fix" } else { "look at the logs of the app and its proxy" };
+    advice.push(format!("or {mend}; renew keeps asking; {accept} if a site is meant to be gone"));
+    let advice = advice.join("; ");
+    Some(Problem::engine(SITE_LOST.cause(), message, advice.trim_start_matches("or ")))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{KnownSites, StateFile};
+    use super::{KnownSites, StateFile, problem};
     use crate::state::storage::file::render;
 
-    const GOLDEN: &[u8] = include_bytes!("../../tests/golden/sites-v1.json");
+    const WITH_DEBTS: &[u8] = include_bytes!("../../tests/golden/sites-v1.json");
+    const GOLDEN: &[u8] = include_bytes!("../../tests/golden/sites-v1-answers.json");
+
+    fn parse(text: &[u8]) -> KnownSites {
+        KnownSites::parse(text, "f".as_ref()).unwrap()
+    }
 
     #[test]
     fn the_first_format_opens_whole() {
-        assert_eq!(render(&KnownSites::parse(GOLDEN, "f".as_ref()).unwrap()), GOLDEN);
+        assert_eq!(String::from_utf8(render(&parse(GOLDEN))), String::from_utf8(GOLDEN.to_vec()));
+    }
+
+    #[test]
+    fn debts_become_answers_with_their_touches() {
+        let (earlier, mut present) = (parse(WITH_DEBTS), parse(GOLDEN));
+        present.sites.retain(|name, _| earlier.sites.contains_key(name));
+        assert_eq!(earlier, present);
+    }
+
+    #[test]
+    fn an_earlier_reply_that_was_an_answer_is_remembered() {
+        let text = br#"{"format": 1, "sites": {"a": {"last":
+            {"at": "2026-01-01T00:00:00Z", "words": "status 302, a redirect", "answered_on": 80}}}}"#;
+        let answer = parse(text).sites["a"].answer.clone().unwrap();
+        assert_eq!((answer.first.status, answer.first.port), (302, 80));
     }
 
     #[test]
     fn the_problem_names_only_the_lost_site_with_its_round() {
-        let problem = KnownSites::parse(GOLDEN, "f".as_ref()).unwrap().problem().unwrap();
+        let found = problem(parse(WITH_DEBTS).losses(), "").unwrap();
         assert_eq!(
-            problem.message,
+            found.message,
             "shop.test answered before a change (status 200), and is down since (status 502); \
              restart it; changed in that round: proxy (traefik:4)"
         );
-        assert!(problem.resolution.starts_with("`renew rollback proxy --to 3` takes"));
-        assert_eq!(KnownSites::default().problem(), None);
+        assert!(found.resolution.starts_with("`renew rollback proxy --to 3` takes"));
+        assert_eq!(problem(KnownSites::default().losses(), ""), None);
     }
 }

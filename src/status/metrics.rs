@@ -91,6 +91,7 @@ pub fn text(config: &Config, status: &HostStatus) -> String {
     }
     services(&mut out, &all);
     answers(&mut out, status);
+    sites(&mut out, status);
     if let Some(last) = status.outdated() {
         outdated(&mut out, &last);
     }
@@ -174,6 +175,18 @@ fn answers(out: &mut Exposition, status: &HostStatus) {
     by_compose_service(out, status, |answer| ("git", answer.git.name()));
     out.family("compose_service_health", "1 for the health of a compose service.");
     by_compose_service(out, status, |answer| ("health", answer.health.name()));
+}
+
+fn sites(out: &mut Exposition, status: &HostStatus) {
+    out.family("site_state", "1 for the state of a site: answering, silent, lost or unasked.");
+    for ServiceStatus { name, answers, record, .. } in &status.services {
+        // Two sites may differ only in a secret.
+        let states =
+            answers.sites.sites.iter().map(|(site, it)| (record.hide_secrets(site), it.state()));
+        for (site, state) in BTreeSet::from_iter(states) {
+            out.sample(&[("service", name), ("site", &site), ("state", state)], 1);
+        }
+    }
 }
 
 /// Adds a sample for each compose service, with one more `label`.

@@ -263,9 +263,12 @@ mod self_update {
     mod systemd;
 }
 mod sites {
+    mod between_changes;
     mod by_file;
+    mod cost;
     mod databases;
     mod fixes;
+    mod gates;
     pub mod host;
     mod locks;
     mod logins;

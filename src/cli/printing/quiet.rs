@@ -207,6 +207,15 @@ fn watched_problems<'a>(
         Concern::Component(name) if open.concern.is_of_disk() => {
             Some((format!("~{}", name.replace(' ', "_")), "renew", open))
         }
+        concern @ (Concern::Component(name) | Concern::Service(name))
+            if concern.sites_lost_at().is_some() =>
+        {
+            Some((
+                format!("~{}", name.replace(' ', "_")),
+                concern.service().unwrap_or("renew"),
+                open,
+            ))
+        }
         concern => {
             let run = report.services.iter().find(|it| concern.service() == Some(&it.name))?;
             let (_, key) = watches(&run.name).into_iter().find(|(own, _)| own == concern)?;

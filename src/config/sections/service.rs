@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::acknowledge;
 use super::lease::{self, Lease};
 use super::schedule::read_schedule;
+use super::verify::{self, Verify};
 use crate::config::discover::catalogue::Member;
 use crate::config::place::PlaceKind;
 use crate::config::read::{Found, Reader};
@@ -129,19 +130,6 @@ pub struct Health {
     pub peers_required: usize,
     /// Timeout of one request.
     pub timeout: Duration,
-}
-
-/// The verification of a change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verify {
-    /// Time in which the containers must become healthy.
-    pub timeout: Duration,
-    /// Time for which the run watches for restarts.
-    pub soak: Duration,
-    /// Time for which restarts still count against the change.
-    pub probation: Duration,
-    /// True if a new container must listen where the old one did.
-    pub ports: bool,
 }
 
 /// Deadlines of single steps.
@@ -374,12 +362,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         },
         health: read_health(reader),
         lease: lease::read(reader, config_dir),
-        verify: Verify {
-            timeout: reader.duration("verify.timeout"),
-            soak: reader.duration("verify.soak"),
-            probation: reader.duration("verify.probation"),
-            ports: reader.flag_or_preset("verify.ports"),
-        },
+        verify: verify::read(reader),
         snapshot: snapshot::read(reader, wanted_data),
         pre_script: None,
         clean_script: None,

@@ -41,8 +41,6 @@ pub struct HostSettings {
     /// The names under `per_service` in the service's own entry. Those of `defaults` and of a `discover`
     /// entry are for whichever stack has them.
     pub(crate) own_names: Vec<String>,
-    /// `verify.sites`, for which `Verify` can gain no field.
-    pub(super) verify_sites: Option<bool>,
     /// `self_update.own_stack`, for which `SelfUpdate` can gain no field. All services have the same value.
     pub(crate) updates_own_stack: bool,
     /// `outdated.schedule`, for which `Config` can gain no field. All services have the same value.
@@ -52,8 +50,7 @@ pub struct HostSettings {
 /// Shows what has an effect, without the spelling of the values.
 impl fmt::Debug for HostSettings {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let effective =
-            (self.reads_stacks, self.written(None), self.verify_sites, self.updates_own_stack);
+        let effective = (self.reads_stacks, self.written(None), self.updates_own_stack);
         out.debug_tuple("HostSettings").field(&effective).finish()
     }
 }
@@ -86,31 +83,14 @@ impl HostSettings {
             }
         }
         own_names.retain(|name| !is_foreign(name));
-        let (values, verify_sites) = (values.into_values().collect(), reader.flag("verify.sites"));
+        let values = values.into_values().collect();
         HostSettings {
             reads_stacks,
             values,
             own_names,
-            verify_sites,
             updates_own_stack: false,
             outdated_schedule: None,
         }
-    }
-
-    /// Returns true if `verify.sites` is on.
-    pub(crate) fn verifies_sites(&self) -> bool {
-        self.verify_sites == Some(true)
-    }
-
-    /// Returns true if it is switched off in so many words. A proxy for which it is merely not set
-    /// is still held to the sites of the stacks that have it.
-    pub(crate) fn ignores_sites(&self) -> bool {
-        self.verify_sites == Some(false)
-    }
-
-    /// Returns true if a `key` in `x-renew` would have an effect.
-    pub(crate) fn lets_stack_set(&self, key: &str) -> bool {
-        self.reads_stacks && !self.written(None).iter().any(|written| written == key)
     }
 
     /// The keys in which a written entry overrules the stack: for all of it, or for one compose service.

@@ -134,7 +134,7 @@ fn tighten<T: Ord>(reader: &mut Reader, key: &str, value: &mut T, least: T) {
 
 /// Reads when a change may be made, and how it is verified.
 fn read_checks(reader: &mut Reader, service: &mut Service) {
-    let Service { verify, health, windows, host_settings, .. } = service;
+    let Service { verify, health, windows, .. } = service;
     for (key, time) in [
         ("verify.timeout", &mut verify.timeout),
         ("verify.soak", &mut verify.soak),
@@ -142,8 +142,9 @@ fn read_checks(reader: &mut Reader, service: &mut Service) {
     ] {
         *time = limited_time(reader, key).unwrap_or(*time);
     }
-    verify.ports = reader.flag("verify.ports").unwrap_or(verify.ports);
-    host_settings.verify_sites = reader.flag("verify.sites").or(host_settings.verify_sites);
+    verify.ports = verify.ports.or_written(reader.flag("verify.ports"));
+    verify.sites = verify.sites.or_written(reader.flag("verify.sites"));
+    verify.watches_sites = reader.flag("verify.watch_sites").unwrap_or(verify.watches_sites);
     health.local_url =
         reader.optional("health.local_url", HttpUrl::parse_endpoint).or(health.local_url.take());
     if let (Some(found), Some(own)) = (reader.find("windows"), reader.set("windows", window::parse))

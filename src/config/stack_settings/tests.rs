@@ -26,7 +26,7 @@ fn errors(settings: Value) -> String {
 #[test]
 fn every_field_is_forbidden_unless_it_is_listed() {
     let listed = "snapshot update_order drain drain_command share_data files_action recreate_on heal on_failure \
-                  verify.timeout verify.soak verify.probation verify.ports verify.sites health.local_url image_min_age windows approval";
+                  verify.timeout verify.soak verify.probation verify.ports verify.sites verify.watch_sites health.local_url image_min_age windows approval";
     for field in FIELDS.iter() {
         let path =
             field.path.trim_start_matches("services[].").replace("[]", "").replace('*', "web");

@@ -70,11 +70,20 @@ impl Reply {
         if status == CERTIFICATE_STATUS { Reply::WantsCertificate } else { Reply::Status(status) }
     }
 
+    /// The status of the answer that these `words` have described.
+    pub fn status_in(words: &str) -> u16 {
+        words.split([' ', ',']).find_map(|word| word.parse().ok()).unwrap_or(CERTIFICATE_STATUS)
+    }
+
     /// Returns the status if this reply from an `origin` is an answer.
     pub fn answer(self, origin: Origin, precedent: Precedent) -> Option<u16> {
         let was_on_https = matches!(precedent, Precedent::Answered { port: HTTPS_PORT, .. });
         match self {
-            Reply::Status(404 | 500..) | Reply::Redirect(_, Destination::Https) => None,
+            // Only a lock that hides the site makes a 404 its precedent.
+            Reply::Status(404) => (precedent
+                == Precedent::Answered { status: 404, port: origin.port() })
+            .then_some(404),
+            Reply::Status(500..) | Reply::Redirect(_, Destination::Https) => None,
             Reply::Status(status @ (400 | 421 | TOO_MANY_REQUESTS)) => match precedent {
                 Precedent::Open => Some(status),
                 Precedent::Silent => None,
@@ -194,6 +203,8 @@ mod tests {
             (Status(401), 443, on(443, 200), true),
             (Status(403), 443, Silent, true),
             (Status(404), 443, Open, false),
+            (Status(404), 443, on(443, 404), true),
+            (Status(404), 80, on(443, 404), false),
             (Status(500), 443, on(443, 496), false),
             (Status(400), 443, on(443, 200), false),
             (Status(421), 443, on(443, 400), false),

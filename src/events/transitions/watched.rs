@@ -1,7 +1,7 @@
 //! The problems that are found by watching, and fail no run. Each is told once, whatever its words are
 //! later, and so is its end.
 
-use chrono::TimeDelta;
+use chrono::{DateTime, TimeDelta, Utc};
 
 use super::News;
 use crate::events::condition::Lasting;
@@ -31,7 +31,36 @@ pub(crate) enum Checks {
     Acknowledged,
 }
 
+/// The state of some sites that were lost together.
+#[derive(Debug)]
+pub(crate) enum SiteGroup {
+    /// Some are still lost, and these are all of one service, if that is named.
+    Lost(Option<String>, Box<Lasting>),
+    /// None is, and one has answered.
+    Answering,
+    /// All were forgotten, or are no longer named or checked.
+    Dropped,
+}
+
 impl News<'_> {
+    /// Takes note of the sites that were `lost_at` one time.
+    pub(in crate::events) fn sites(&mut self, lost_at: DateTime<Utc>, group: &SiteGroup) {
+        let open = self.open.iter().find(|it| it.concern.sites_lost_at() == Some(lost_at));
+        match (open.map(|it| it.concern.clone()), group) {
+            (None, SiteGroup::Lost(service, found)) => {
+                self.begin(
+                    Concern::of_sites(service.as_deref(), lost_at),
+                    found,
+                    "has lost a site",
+                );
+            }
+            (Some(concern), SiteGroup::Lost(..)) => self.repeat(&concern),
+            (Some(concern), SiteGroup::Answering) => self.close(&concern, Ending::Recovered),
+            (Some(concern), SiteGroup::Dropped) => self.close(&concern, Ending::SiteDropped),
+            (None, SiteGroup::Answering | SiteGroup::Dropped) => {}
+        }
+    }
+
     /// Takes note of the health `checks` of a service.
     pub(in crate::events) fn checks(&mut self, service: &str, checks: &Checks) {
         let (concern, now) = (Concern::of_health(service), self.at.now);

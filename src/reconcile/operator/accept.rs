@@ -21,6 +21,7 @@ use crate::reconcile::run::targets::networks;
 use crate::secrets::{self, hide};
 use crate::stacks::stack::containment::not_allowed;
 use crate::state::repository::commits;
+use crate::state::sites::{KnownSite, KnownSites};
 
 /// The accepted refusals of one service.
 #[derive(Debug, Default)]
@@ -29,6 +30,8 @@ pub struct Accepted {
     pub now: Vec<Danger>,
     /// Accepted before, and waiting for the next run.
     pub before: Vec<Danger>,
+    /// The lost sites that were forgotten.
+    pub forgotten: Vec<String>,
 }
 
 impl Accepted {
@@ -60,7 +63,7 @@ pub fn accept(
             cx.worktree.choice.refused.as_ref().filter(|it| it.cause == Cause::BranchMovedBack)
         {
             commits::forget_restore(&cx.state)?;
-            return Ok(Accepted { now: vec![branch_danger(refused)], before: Vec::new() });
+            return Ok(Accepted { now: vec![branch_danger(refused)], ..Accepted::default() });
         }
         for problem in cx.report(fetch_error).problems {
             // It is safe to go on without the newest commit. The next run either has the same older
@@ -162,5 +165,15 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     record.pending.consent.end();
     record.pending.consent.request = None;
     cx.state.store(&lock, &record)?;
-    Ok(Accepted { now, before })
+    Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
+}
+
+/// Forgets that the lost sites of a service have ever answered, and returns their names.
+fn forget_lost_sites(cx: &Context<'_>, service: &str) -> Result<Vec<String>, Problem> {
+    let names =
+        Vec::from_iter(KnownSites::of(&cx.state, service)?.losses().map(|(site, ..)| hide(site)));
+    KnownSites::update(&cx.state, service, |known| {
+        known.sites.values_mut().filter(|it| it.loss.is_some()).for_each(KnownSite::forget);
+    })?;
+    Ok(names)
 }

@@ -17,6 +17,7 @@ use crate::reconcile::pass::{PassRequest, with_preview_context};
 use crate::reconcile::preflight::exposure::{Exposure, exposures};
 use crate::reconcile::preflight::named_in_mode;
 use crate::reconcile::report::Commits;
+use crate::reconcile::sites::are_checked;
 use crate::reconcile::sites::named::{self, StackSite};
 use crate::reconcile::sites::routers;
 use crate::reconcile::snapshots::cover;
@@ -208,8 +209,8 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
             .unwrap_or_default(),
         references,
         extra_networks: advice.unwrap_or_default(),
-        verifies_sites: service.host_settings.verifies_sites(),
-        sites: if service.host_settings.verifies_sites() {
+        verifies_sites: are_checked(service),
+        sites: if are_checked(service) {
             named::of_stacks(&stacks.list, blocks)
         } else {
             Vec::new()

@@ -112,6 +112,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         unverified: warnings_of(report, &[Cause::Unchecked]),
         change_warnings: warnings_of(report, &of_change()),
         has_dropped_site: report.lost_sites() == LostSites::Dropped,
+        site_recovered_at: report.remarks.as_ref().and_then(|it| it.site_recovered_at),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,

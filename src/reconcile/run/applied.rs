@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::decide::settings::Block;
+use crate::decide::sites::Locks;
 use crate::decide::snapshots::DataTies;
 use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::{Container, ContainerId, State};
@@ -26,8 +27,7 @@ use crate::stacks::source::unmoved::Unmoved;
 use crate::state::Record;
 use crate::state::history::ContainerEvidence;
 use crate::state::record::consent::ConsentRequest;
-use crate::state::record::sites::Login;
-use crate::state::sites::LastReply;
+use crate::state::sites::Heard;
 
 /// What became of the planned actions of a run. The *release* is the deployed and verified version
 /// of the service, and a *change* is an action that deploys another version.
@@ -107,11 +107,12 @@ pub struct Applied {
 
 /// The last reply of a site after a change.
 pub struct SiteResult {
-    pub reply: LastReply,
+    pub heard: Heard,
     /// A likely cause of its silence that is no fault of the change, with the remedy.
     pub hint: Option<String>,
-    /// Its logins before the change, and those that the change gives it.
-    pub logins: Vec<Login>,
+    /// The services on the way to it, and those that the change brings there.
+    pub parties: BTreeSet<String>,
+    pub locks: Locks,
 }
 
 /// The live snapshot of some data, before its last part.

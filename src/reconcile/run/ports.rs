@@ -126,7 +126,7 @@ impl Ports<'_> {
     fn routes(&self, key: &ServiceKey) -> Option<Routes> {
         let wanted = self.target.effective().service(key)?;
         // A one-shot, such as a migration, that has completed listens on nothing.
-        if !self.scope.service.verify.ports
+        if !self.scope.service.verify.ports.is_on()
             || wanted.lifetime == Lifetime::OneShot && self.observation.is_completed(key)
         {
             return None;

@@ -6,19 +6,15 @@
 //! trusted must not be able to block the proxy. A change of a login is held in the same way to the
 //! sites that it guards (`logins`).
 //!
-//! Only a site that answers now has to answer afterwards. The answers go into the record, which is
-//! stored before a file moves or a container stops, since nobody can ask the old version after a
-//! kill of renew.
-//!
-//! A stack that is taken down is held to no site. But it asks those that outlive it all the same: the
-//! sites behind its proxy, and its own if git gives them to another service. They owe an answer
-//! afterwards (`debts`).
+//! Only a site that answers now can fail the change. The answers go into the record, which is stored
+//! before a file moves or a container stops, since nobody can ask the old version after a kill of
+//! renew. Any other site that the change bears on only has to answer again (`touches`).
 
-pub mod debts;
+pub mod locks;
 pub mod logins;
 pub mod others;
 pub mod overtaking;
-pub mod round;
+pub mod touches;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,13 +26,16 @@ use super::scope::{LockedRecord, RunScope};
 use crate::config::stack_settings::listed_sites;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Precedent, Site};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Reply, Site};
 use crate::docker::engine::Container;
 use crate::problem::{Problem, ROUTER_TAKEN, SITE_UNCHECKED};
 use crate::reconcile::report::ServiceReport;
+use crate::reconcile::sites::are_checked;
+use crate::reconcile::sites::asking::ask_known;
+use crate::reconcile::sites::changes::is_changing;
 use crate::reconcile::sites::logins::Logins;
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, ProxyEndpoint, ask_by, is_on_host};
+use crate::reconcile::sites::proxies::{Proxies, ProxyEndpoint, is_on_host};
 use crate::reconcile::sites::routers;
 use crate::secrets::hide;
 use crate::stacks::model::network::sites::labels;
@@ -44,10 +43,9 @@ use crate::stacks::model::network::traefik;
 use crate::stacks::stack::{Stack, declared};
 use crate::state::Record;
 use crate::state::record::sites::{AnsweredSite, ContainerAddress, Login, SitesBefore};
-use crate::state::sites::{Debt, KnownSites};
+use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
 use crate::text::list::join_first;
-use others::OthersInGit;
 
 /// The time for which Traefik may put off a change of its routes.
 pub const ROUTE_DELAY: Duration = Duration::from_secs(2);
@@ -58,7 +56,7 @@ pub type ServiceSite = (String, StackSite);
 /// Returns false if the run can be held to no site, whatever it changes. That needs no question.
 pub fn may_apply(scope: RunScope<'_>, plan: &Plan) -> bool {
     plan.actions.iter().any(|action| action.step != Step::Nothing)
-        && (scope.service.host_settings.verifies_sites()
+        && (are_checked(scope.service)
             || plan.observation.containers.iter().any(may_be_proxy)
             || !logins::released(scope, &plan.observation.record).within(scope.name()).is_empty())
 }
@@ -87,12 +85,6 @@ pub fn ask_before(
     if let Some((proxies, sites)) = held_to(scope, plan, record, &logins, &changed)? {
         answered = ask(scope, &proxies, &logins, &sites);
     }
-    let passed_on = passed_on(scope, plan, record);
-    if !passed_on.is_empty() {
-        let proxies = Proxies::find(scope.cx.clients, passed_on.iter().map(|(_, named)| named))?;
-        let theirs = ask(scope, &proxies, &logins, &passed_on).into_iter();
-        answered.extend(theirs.map(|it| AnsweredSite { is_passed_on: true, ..it }));
-    }
     let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
     record.pending.sites = (!answered.is_empty()).then_some(SitesBefore {
         at,
@@ -117,23 +109,26 @@ fn ask(
     sites: &[ServiceSite],
 ) -> Vec<AnsweredSite> {
     let (state, timeout, at) = (&scope.cx.state, scope.service.health.timeout, scope.now());
-    // A site that has turned to 400 must not make that its new normal.
-    let precedent = |(service, named): &ServiceSite| {
-        let known = KnownSites::of(state, service).unwrap_or_default();
-        known.debt_of(&named.site).map_or(Precedent::Open, Debt::precedent)
-    };
     let awake = sites.iter().filter(|(_, named)| !proxies.is_at_rest(named));
-    let awake = Vec::from_iter(awake.map(|it| (&it.0, &it.1, precedent(it))));
-    let replies = side_by_side(&awake, |(_, named, precedent)| {
-        ask_by(proxies.endpoints_for(named, None), named, *precedent, timeout)
+    let awake = Vec::from_iter(awake.map(|(service, named)| {
+        let mut known = KnownSites::of(state, service).unwrap_or_default();
+        (service, named, known.sites.remove(&named.site.to_string()))
+    }));
+    let replies = side_by_side(&awake, |(_, named, known)| {
+        ask_known(proxies, named, known.as_ref(), timeout)
     });
     let (mut answered, mut silent) = (Vec::new(), Vec::new());
-    for ((service, named, precedent), asked) in awake.into_iter().zip(replies) {
-        let Some((status, ProxyEndpoint { proxy, origin, address })) =
-            asked.status.zip(asked.endpoint)
+    for ((service, named, _), mut asked) in awake.into_iter().zip(replies) {
+        // A rate limit shows a route, and the change may well break that.
+        if let Reply::Status(status) = asked.reply
+            && asked.reply.is_rate_limited()
+        {
+            asked.status = Some(status);
+        }
+        let heard = asked.heard(at);
+        let (Some(answer), Some(ProxyEndpoint { proxy, .. })) = (&heard.answer, asked.endpoint)
         else {
-            let is_news = service == scope.name() && precedent == Precedent::Open;
-            silent.extend(is_news.then(|| (named.site.to_string(), asked.entry(at))));
+            silent.extend((service == scope.name()).then(|| (named.site.to_string(), heard)));
             continue;
         };
         let login = |(key, service): (&ServiceKey, &str)| Login {
@@ -144,9 +139,8 @@ fn ask(
         answered.push(AnsweredSite {
             service: service.clone(),
             site: named.site.to_string(),
-            status,
-            port: origin.port(),
-            address: Some(address.ip()),
+            first: answer.first,
+            further: answer.further.clone(),
             proxy: proxy.key(),
             proxy_container: proxy.id.0.clone(),
             containers: working(proxies.containers.iter().filter(|it| it.project == named.project)),
@@ -167,19 +161,6 @@ fn ask(
 /// The ids of those `containers` that work.
 fn working<'c>(containers: impl Iterator<Item = &'c Container>) -> BTreeSet<String> {
     containers.filter(|it| it.is_working()).map(|it| it.id.0.clone()).collect()
-}
-
-/// The sites of the release that git gives to another service, each with the name of that.
-fn passed_on(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<ServiceSite> {
-    if !scope.service.host_settings.verifies_sites() || is_ordered(record) {
-        return Vec::new();
-    }
-    let (target, mut in_git) = (of_target(scope, plan, record), OthersInGit::default());
-    let mut dropped = named::of_release(record);
-    dropped.retain(|old| target.iter().all(|new| new.site != old.site));
-    let with_heir =
-        |named: StackSite| Some((in_git.heir_of(scope, &named.site)?.to_owned(), named));
-    dropped.into_iter().filter_map(with_heir).collect()
 }
 
 /// Returns true after `renew rollback`. An earlier release may well lack a site, and a person has
@@ -228,7 +209,7 @@ pub fn warn_of_routers(
 /// A label with a typo names no site, but its author has not meant to remove one. So that compose
 /// service keeps the sites that it has in the release of the `record`.
 pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<StackSite> {
-    if !scope.service.host_settings.verifies_sites() {
+    if !are_checked(scope.service) {
         return Vec::new();
     }
     let stacks = &plan.target.effective_stacks().list;
@@ -278,7 +259,7 @@ pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) ->
     for other in others::all(scope).filter(|it| it.contained.is_none() && !it.has_left_git()) {
         let name = other.name.as_str();
         let Some(record) = scope.cx.state.record(name).ok().filter(&counts) else { continue };
-        if other.with_settings(&record.settings.latest).host_settings.verifies_sites() {
+        if are_checked(&other.with_settings(&record.settings.latest)) {
             sites.extend(named::of_release(&record).into_iter().map(|it| (name.to_owned(), it)));
         }
     }
@@ -294,12 +275,6 @@ pub fn unchecked(site: &Site) -> Problem {
 /// Joins the first few `sites` for the progress of a run, and hides secrets in them.
 pub fn listed(sites: impl Iterator<Item = String>) -> String {
     hide(&join_first(&Vec::from_iter(sites), ", "))
-}
-
-/// Returns true if a run has begun to change the service of a `record`, and has not finished.
-pub fn is_changing(record: &Record) -> bool {
-    let mut attempts = record.attempts.values().flat_map(|all| all.values());
-    attempts.any(|attempt| !attempt.ended) || !record.data.stopped.is_empty()
 }
 
 /// The compose services that `actions` change or add. Healing is no change.
@@ -321,7 +296,7 @@ fn held_to(
     logins: &Logins,
     changed: &Keys,
 ) -> Result<Option<(Proxies, Vec<ServiceSite>)>, Problem> {
-    if scope.service.host_settings.ignores_sites() || is_ordered(record) {
+    if !are_checked(scope.service) || is_ordered(record) {
         return Ok(None);
     }
     // The project of a site may have another name in the target.
@@ -342,7 +317,8 @@ fn held_to(
     if sites.is_empty() {
         return Ok(None);
     }
-    let proxies = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
+    let of_logins = sites.iter().flat_map(|(_, named)| logins.of(named).into_keys().cloned());
+    let proxies = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named), of_logins)?;
     sites.retain(|(service, named)| {
         let endpoints = proxies.endpoints_for(named, None);
         let is_concerned = service == scope.name() && is_changed(named)

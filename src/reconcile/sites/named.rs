@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::config::stack_settings::{Block, listed_sites};
-use crate::decide::plan::{Lifetime, ServiceKey};
+use crate::decide::plan::{Lifetime, ServiceKey, StopTool};
 use crate::decide::sites::Site;
-use crate::stacks::model::network::sites::named_by;
+use crate::stacks::model::network::sites::{labels, named_by};
 use crate::stacks::stack::Stack;
 use crate::state::Record;
 
@@ -69,6 +69,23 @@ pub fn of_release(record: &Record) -> Vec<StackSite> {
         sites.extend(of_project(project, members.collect(), &record.settings.latest));
     }
     sites
+}
+
+/// The same by the names under which messages show them.
+pub fn by_name(record: &Record) -> BTreeMap<String, StackSite> {
+    of_release(record).into_iter().map(|named| (named.site.to_string(), named)).collect()
+}
+
+/// Returns true if a request could wake the stack of a site, or keep it awake.
+pub fn is_under_sablier(record: &Record, named: &StackSite) -> bool {
+    let mut members = record.services().filter(|(key, _)| key.project == named.project);
+    members
+        .any(|(_, it)| StopTool::of(&labels(&it.definition["service"])) == Some(StopTool::Sablier))
+}
+
+/// Returns true if a person has stopped a part of the stack of a site.
+pub fn is_stopped(record: &Record, named: &StackSite) -> bool {
+    record.stops().iter().any(|stop| stop.key.project == named.project)
 }
 
 fn of_project(project: &str, mut members: Vec<Member<'_>>, blocks: &[Block]) -> Vec<StackSite> {

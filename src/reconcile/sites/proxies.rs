@@ -1,4 +1,4 @@
-//! Finds the containers of this host at which a site can be asked, and asks them.
+//! Finds the containers of this host at which a site can be asked.
 //!
 //! A site's name comes from a commit, so it never decides where a request goes. The address is
 //! always one at which a running container publishes the port, or listens in the host's network.
@@ -7,24 +7,23 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
-
-use chrono::{DateTime, Utc};
 
 use super::named::StackSite;
 use crate::clients::Clients;
 use crate::decide::plan::{ServiceKey, StopTool};
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Origin, Pace, Precedent, Reply};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Origin};
 use crate::docker::engine::{Container, State};
-use crate::health::ask_site;
 use crate::problem::Problem;
-use crate::state::sites::{Debt, LastReply};
+use crate::state::sites::Answer;
 use crate::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
 use crate::sys::net::ports::{Port, Protocol};
 
-/// One poll of the containers of the host.
+/// The most projects that are listed one by one. For more, one list of the whole host is cheaper.
+const PROJECTS_MAX: usize = 8;
+
+/// One poll of the containers around some sites.
 pub struct Proxies {
-    /// All containers, running or not.
+    /// At least those that have the ports, and all of the projects that were asked for.
     pub containers: Vec<Container>,
     /// The addresses that take requests, each with the index of its container.
     entrances: Vec<(usize, SocketAddr)>,
@@ -38,61 +37,47 @@ pub struct ProxyEndpoint<'a> {
     pub address: SocketAddr,
 }
 
-/// What came of asking a site.
-#[derive(Clone, Copy)]
-pub struct Asked<'a> {
-    pub reply: Reply,
-    /// Where the reply came from.
-    pub endpoint: Option<ProxyEndpoint<'a>>,
-    /// The status of the reply, if that is an answer.
-    pub status: Option<u16>,
-}
-
-impl Asked<'_> {
-    pub fn port(&self) -> Option<u16> {
-        self.endpoint.map(|endpoint| endpoint.origin.port())
-    }
-
-    /// Sets the `pace` of the next request, at this monotonic time. A first 429 is never an answer. A
-    /// second one has to pass for one, and then true is returned.
-    pub fn mind(&mut self, pace: &mut Pace, now: Duration) -> bool {
-        let is_unchecked = pace.hear(self.reply, now);
-        if let Reply::Status(status) = self.reply
-            && self.reply.is_rate_limited()
-        {
-            self.status = is_unchecked.then_some(status);
-        }
-        is_unchecked
-    }
-
-    /// The entry for this reply, which has come `at` this time.
-    pub fn entry(&self, at: DateTime<Utc>) -> LastReply {
-        LastReply { at, words: self.reply.to_string(), answered_on: self.status.and(self.port()) }
-    }
-}
-
 impl Proxies {
-    /// Finds the containers that have the ports of these `sites`.
+    /// Finds the containers that have the ports of these `sites`, those of their stacks, and those of
+    /// the stacks of some `further` compose services.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn find<'s>(
         clients: &Clients<'_>,
         sites: impl Iterator<Item = &'s StackSite>,
+        further: impl IntoIterator<Item = ServiceKey>,
     ) -> Result<Proxies, Problem> {
-        Proxies::on(clients, &sites.flat_map(|it| it.site.origins()).map(Origin::port).collect())
+        let (engine, sites) = (clients.engine()?, Vec::from_iter(sites));
+        let ports = ports_of(sites.iter().copied());
+        let mut projects = BTreeSet::from_iter(further.into_iter().map(|key| key.project));
+        projects.extend(sites.iter().map(|it| it.project.clone()));
+        if projects.len() > PROJECTS_MAX {
+            return Ok(Proxies::among(engine.lasting_containers()?, &ports));
+        }
+        let tcp = |number: &u16| Port { address: None, number: *number, protocol: Protocol::Tcp };
+        let mut containers = engine.publishing(&Vec::from_iter(ports.iter().map(tcp)))?;
+        containers.extend(engine.on_host_network()?);
+        containers.retain(|it| it.is_of_a_service() && !projects.contains(&it.project));
+        for project in &projects {
+            containers.extend(engine.containers_with_outgoing(project)?);
+        }
+        Ok(Proxies::among(containers, &ports))
     }
 
-    /// Finds the containers that have port 443 or 80.
+    /// The same with all containers of the host.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn on_usual_ports(clients: &Clients<'_>) -> Result<Proxies, Problem> {
-        Proxies::on(clients, &[HTTPS_PORT, HTTP_PORT].into())
+    pub fn of_host<'s>(
+        clients: &Clients<'_>,
+        sites: impl Iterator<Item = &'s StackSite>,
+    ) -> Result<Proxies, Problem> {
+        let ports = &ports_of(sites) | &[HTTPS_PORT, HTTP_PORT].into();
+        Ok(Proxies::among(clients.engine()?.lasting_containers()?, &ports))
     }
 
-    fn on(clients: &Clients<'_>, ports: &BTreeSet<u16>) -> Result<Proxies, Problem> {
-        let containers = clients.engine()?.lasting_containers()?;
+    fn among(containers: Vec<Container>, ports: &BTreeSet<u16>) -> Proxies {
         let running = || containers.iter().enumerate().filter(|(_, it)| it.state == State::Running);
         let mut held: Vec<(usize, Port)> = Vec::new();
         for (index, container) in running() {
@@ -100,7 +85,8 @@ impl Proxies {
             held.extend(container.ports.iter().filter(is_wanted).map(|port| (index, *port)));
         }
         // Any other listener on these ports counts if a container in the host's network has it.
-        let mut others = host_sockets(ports);
+        let has_any = running().any(|(_, it)| is_on_host(it));
+        let mut others = if has_any { host_sockets(ports) } else { Vec::new() };
         others.retain(|socket| !held.iter().any(|(_, port)| port.overlaps(&socket.host_port())));
         let on_host = running().filter(|(_, it)| !others.is_empty() && is_on_host(it));
         let on_host = Vec::from_iter(on_host.map(|(at, it)| (at, OpenSockets::of(it.id.as_str()))));
@@ -110,15 +96,23 @@ impl Proxies {
             held.extend(holder.map(|(_, index)| (index, socket.host_port())));
         }
         let mut entrances = Vec::from_iter(held.iter().map(|(at, port)| (*at, address_of(port))));
-        // One address of a container is enough for each port. IPv4 sorts first.
+        // IPv4 sorts first, and IPv6 counts only where a container has no other address for a port.
         entrances.sort_by_key(|(index, address)| (*index, address.port(), address.ip()));
-        entrances.dedup_by_key(|(index, address)| (*index, address.port()));
-        Ok(Proxies { containers, entrances })
+        entrances.dedup_by(|(index, next), (earlier, address)| {
+            index == earlier && next.port() == address.port() && (next == address || next.is_ipv6())
+        });
+        Proxies { containers, entrances }
     }
 
     /// The containers that have one of the ports.
     pub fn listeners(&self) -> impl Iterator<Item = &Container> {
         self.entrances.iter().map(|(index, _)| &self.containers[*index])
+    }
+
+    /// The addresses of the host at which a compose service has one of them.
+    pub fn addresses_of(&self, proxy: &ServiceKey) -> BTreeSet<IpAddr> {
+        let own = self.entrances.iter().filter(|(at, _)| self.containers[*at].belongs_to(proxy));
+        own.map(|(_, address)| address.ip()).collect()
     }
 
     /// Lists where a site is asked, in that order.
@@ -155,13 +149,19 @@ impl Proxies {
         endpoints
     }
 
-    /// Like [`Proxies::endpoints_for`], for a site with a `debt`. If the proxy that has answered is
+    /// Like [`Proxies::endpoints_for`], for a site that may have given an `answer`. If that proxy is
     /// gone, only one that takes its place counts: at its address, or in a network of the site.
-    pub fn endpoints_for_debt(&self, named: &StackSite, debt: &Debt) -> Vec<ProxyEndpoint<'_>> {
-        let mut endpoints = self.endpoints_for(named, Some(&debt.proxy));
+    pub fn endpoints_after(
+        &self,
+        named: &StackSite,
+        answer: Option<&Answer>,
+    ) -> Vec<ProxyEndpoint<'_>> {
+        let proxy = answer.and_then(|it| it.proxy.as_ref());
+        let mut endpoints = self.endpoints_for(named, proxy);
+        let (Some(answer), Some(proxy)) = (answer, proxy) else { return endpoints };
         endpoints.retain(|endpoint| {
-            endpoint.proxy.belongs_to(&debt.proxy)
-                || debt.address.is_none_or(|address| address == endpoint.address.ip())
+            endpoint.proxy.belongs_to(proxy)
+                || answer.places().any(|it| it.address.is_none_or(|it| it == endpoint.address.ip()))
                 || self.shares_network(named, endpoint.proxy)
         });
         endpoints
@@ -197,30 +197,8 @@ impl Proxies {
     }
 }
 
-/// Asks a site at these `endpoints` until it answers, and returns the reply that says most.
-pub fn ask_by<'a>(
-    endpoints: Vec<ProxyEndpoint<'a>>,
-    named: &StackSite,
-    precedent: Precedent,
-    timeout: Duration,
-) -> Asked<'a> {
-    let mut best = Asked { reply: Reply::NoProxy, endpoint: None, status: None };
-    for endpoint in endpoints {
-        let reply = ask_site(&named.site, endpoint.origin, endpoint.address, timeout);
-        // If https has a route that fails, a redirect from port 80 leads only there.
-        let fails_on_https = best.reply.is_failure() && best.port() == Some(HTTPS_PORT);
-        let is_detour = fails_on_https && matches!(reply, Reply::Redirect(..));
-        let is_detour = is_detour && endpoint.origin.port() != HTTPS_PORT;
-        let status = reply.answer(endpoint.origin, precedent).filter(|_| !is_detour);
-        let asked = Asked { reply, endpoint: Some(endpoint), status };
-        if status.is_some() || reply.is_rate_limited() {
-            return asked;
-        }
-        if reply.weight() > best.reply.weight() {
-            best = asked;
-        }
-    }
-    best
+fn ports_of<'s>(sites: impl Iterator<Item = &'s StackSite>) -> BTreeSet<u16> {
+    sites.flat_map(|it| it.site.origins()).map(Origin::port).collect()
 }
 
 /// Returns true if a container neither runs nor is about to.

@@ -110,7 +110,7 @@ fn gap_of(
     let unless_checked = |gap| Ok(container.health.is_none().then_some(gap));
     // These are the ports that its compose file names. Only they can be required of a new version.
     let routed = routes.ports(&container.exposed_ports);
-    if !service.verify.ports {
+    if !service.verify.ports.is_on() {
         return unless_checked(Gap::PortsOff);
     }
     if routed.is_empty() {

@@ -152,7 +152,7 @@ impl<'a> Surroundings<'a> {
 }
 
 /// Returns true if a problem says that containers do not work, and that no rollback has ended that.
-fn is_of_containers(open: &OpenProblem) -> bool {
+pub(super) fn is_of_containers(open: &OpenProblem) -> bool {
     let cause = Cause::from_key(&open.problem.reason);
     open.event.as_deref() == Some(EventName::Failed.name())
         && (cause.speaks_against_target()

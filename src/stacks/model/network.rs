@@ -2,6 +2,7 @@
 //! before a change use them to find conflicts, and verification to find out what must be reachable.
 
 pub mod addresses;
+pub mod gates;
 pub mod hosts;
 pub mod ports;
 pub mod rerouting;

@@ -21,6 +21,9 @@ const NAME: &str = "events-summary.json";
 /// The beginning of the name of a disk among the components.
 const DISK: &str = "disk of ";
 
+/// What stands before the time in the name of sites that were lost together.
+const SITES: &str = "sites lost at ";
+
 /// Blank space at the end of the file. On a full disk the summary grows into it, or else every
 /// `renew sync` would send the same notice again.
 const RESERVE_BYTES: usize = 16 << 10;
@@ -114,6 +117,19 @@ impl Concern {
 
     pub(crate) fn is_of_disk(&self) -> bool {
         matches!(self, Concern::Component(name) if name.starts_with(DISK))
+    }
+
+    /// The sites that were lost together `at` one time, and between changes. They may all be of one `service`.
+    pub(crate) fn of_sites(service: Option<&str>, at: DateTime<Utc>) -> Concern {
+        let name = format!("{SITES}{}", at.to_rfc3339());
+        service
+            .map_or(Concern::Component(name.clone()), |it| Concern::Service(format!("{it}/{name}")))
+    }
+
+    /// The time that was given to [`Concern::of_sites`].
+    pub(crate) fn sites_lost_at(&self) -> Option<DateTime<Utc>> {
+        let (Concern::Service(name) | Concern::Component(name)) = self else { return None };
+        name.split_once(SITES)?.1.parse().ok()
     }
 
     /// The service that it belongs to.

@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::plan::ServiceKey;
+use crate::state::sites::{Answer, Place};
 
 /// What a run has found before a change that is not over.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,22 +36,29 @@ pub(crate) struct AnsweredSite {
     pub service: String,
     /// As messages show it.
     pub site: String,
-    pub status: u16,
-    pub port: u16,
-    /// The address of the host at which it has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub address: Option<IpAddr>,
+    #[serde(flatten)]
+    pub first: Place,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further: Vec<Place>,
     /// The compose service that has taken the request.
     pub proxy: ServiceKey,
     /// The id of its container.
     pub proxy_container: String,
     /// The ids of the containers that worked in the stack of the site.
     pub containers: BTreeSet<String>,
-    /// True if the change passes the site on to that service. The site then cannot fail the change.
+    /// Earlier releases also listed the sites that a change passed on to that service. Those cannot fail it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_passed_on: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logins: Vec<Login>,
+}
+
+impl AnsweredSite {
+    /// Its answer, which has come `at` this time.
+    pub fn answer(&self, at: DateTime<Utc>) -> Answer {
+        let (proxy, further) = (Some(self.proxy.clone()), self.further.clone());
+        Answer { at, proxy, first: self.first, further }
+    }
 }
 
 /// A compose service that the proxy asks before it passes a request for a site on.

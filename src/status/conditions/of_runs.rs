@@ -11,6 +11,7 @@ use crate::decide::plan::{Reason, ServiceKey};
 use crate::problem::{Cause, SITE_LOST};
 use crate::state::StoredKey::Known;
 use crate::state::history::{RunStatus, Sighting};
+use crate::state::sites as known_sites;
 use crate::state::{OrderStage, Pause};
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
@@ -69,8 +70,9 @@ pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Optio
     let error = last_run(service).and_then(|last| last.error.as_ref());
     let is_told = error.is_some_and(|error| SITE_LOST.is(&error.reason));
     let sites = &service.answers.sites;
-    let problem = sites.problem().filter(|_| !is_told)?;
-    let since = sites.losses().map(|(.., loss)| loss.at).min()?;
+    let lost = || sites.losses().filter(|(_, site, _)| !is_told || site.is_lost_by_itself());
+    let problem = known_sites::problem(lost(), &NextCommand::Accept.command(&service.name))?;
+    let since = lost().map(|(.., loss)| loss.at).min()?;
     let message = service.record.hide_secrets(&problem.message);
     Some(service.attention(SITE_LOST.key(), message, &problem.resolution).began(since))
 }
@@ -133,7 +135,9 @@ fn is_quarantined(service: &ServiceStatus, last: &RunStatus) -> bool {
 }
 
 fn failure(service: &ServiceStatus, last: &RunStatus, at: &Circumstances<'_>) -> Option<Attention> {
-    let error = last.error.as_ref()?;
+    // `renew accept` has forgotten the site since.
+    let has_lost_site = service.answers.sites.losses().next().is_some();
+    let error = last.error.as_ref().filter(|it| has_lost_site || !SITE_LOST.is(&it.reason))?;
     // The message is about a container that is gone by now.
     let is_undone = last.result == Known(Outcome::RolledBack);
     let lead = if is_undone { "a change was rolled back: " } else { "" };

@@ -93,14 +93,14 @@ fn compose_services(aside: Aside<'_>, stored: &ServiceStatus) -> Vec<String> {
     answers.collect()
 }
 
-/// Each site as a link, with the last reply that a run has got. One with a secret in it is no link.
+/// Each site as a link, with the last reply that renew has got. One with a secret in it is no link.
 fn sites(stored: &ServiceStatus) -> impl Iterator<Item = String> {
     stored.answers.sites.sites.iter().map(|(name, site)| {
         let text = escape(&stored.record.hide_secrets(name));
         let is_public =
             !site.link.is_empty() && stored.record.hide_secrets(&site.link) == site.link;
         let name = if is_public { anchor(&site.link, &text) } else { text };
-        let lost = if site.loss().is_some() { "lost, " } else { "" };
+        let lost = if site.loss.is_some() { "lost, " } else { "" };
         let reply = site.last.as_ref().map_or("not asked yet".to_owned(), |last| {
             format!("{lost}{}, {}", last.words, ago(last.at, stored.answers.at))
         });

@@ -1,6 +1,7 @@
 //! Random histories of two apps behind Traefik, with good changes, wrong routes and kills. After each
 //! step every site answers, with the last good version of its app.
 
+mod mishaps;
 mod together;
 
 use std::time::Duration;

@@ -6,6 +6,7 @@ use std::ops::Deref;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -74,6 +75,12 @@ pub fn with_script(name: &str, script: &str) -> Value {
     with(&app(name, 200), "/entrypoint", json!(["sh", "-c", script]))
 }
 
+/// An app that answers 500 while its container has the file `/tmp/broken`.
+pub fn breakable(name: &str) -> Value {
+    let server = "server { listen 8080; if (-f /tmp/broken) { return 500; } return 200; }";
+    with_script(name, &nginx_with(server))
+}
+
 /// A command that runs nginx with these `servers`.
 pub fn nginx_with(servers: &str) -> String {
     let servers = servers.replace('$', "$$");
@@ -110,7 +117,7 @@ pub fn with_wrong_labels() -> Value {
 }
 
 impl Host {
-    /// A host with these services and `verify.sites`, on which nothing runs yet.
+    /// A host with these services, on which nothing runs yet.
     pub fn open(names: &[&str]) -> Option<Host> {
         needs::programs(&["nginx", "curl"]).then_some(())?;
         Some(Host::within(Box::new(Sandbox::open()?), names))
@@ -124,7 +131,8 @@ impl Host {
 
     fn defaults() -> Value {
         json!({
-            "verify": { "timeout": "2m", "soak": "0s", "sites": true },
+            // Most wrong routes here are a wrong port, which would otherwise fail before any request.
+            "verify": { "timeout": "2m", "soak": "0s", "ports": false },
             "health": { "timeout": "15s" },
             "remove_orphans": true,
         })
@@ -283,6 +291,41 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
     /// Waits until `status` says that a run waits for the site of an app.
     pub fn await_wait_for(&self, name: &str) {
         self.await_status(&format!("verifying the sites: {name}.test"));
+    }
+
+    /// Lets a [`breakable`] app fail, or work again.
+    pub fn set_broken(&self, name: &str, is_broken: bool) {
+        let script = if is_broken { ": >/tmp/broken" } else { "rm /tmp/broken" };
+        self.sandbox.docker(["exec", &self.id(name), "sh", "-c", script]);
+    }
+
+    /// Makes the last reply and the first miss of each site older by so many `seconds`.
+    pub fn let_pass(&self, seconds: i64) {
+        for file in std::fs::read_dir(self.sandbox.state().join("sites")).expect("sites").flatten()
+        {
+            let Ok(mut known) =
+                serde_json::from_slice::<Value>(&std::fs::read(file.path()).expect("a file"))
+            else {
+                continue;
+            };
+            for site in known["sites"].as_object_mut().expect("sites").values_mut() {
+                for pointer in ["/last/at", "/missed_at"] {
+                    let Some(at) = site.pointer_mut(pointer) else { continue };
+                    let old: DateTime<Utc> = serde_json::from_value(at.clone()).expect("a time");
+                    *at = json!(old - TimeDelta::seconds(seconds));
+                }
+            }
+            std::fs::write(file.path(), known.to_string()).expect("a file");
+        }
+    }
+
+    /// The services of which `status` says that they have lost a site.
+    pub fn lost(&self) -> Vec<String> {
+        let status = self.sandbox.renew(["status", "--json"]).json();
+        let all = status["needs_human"].as_array().expect("a list").iter();
+        all.filter(|it| it["reason"] == "site_lost")
+            .map(|it| text(it, "/service").to_owned())
+            .collect()
     }
 
     /// The events so far that have this name.

@@ -201,7 +201,7 @@ fn a_proxy_that_is_taken_down_loses_its_sites() {
 }
 
 #[test]
-fn a_renamed_stack_inherits_the_debt_of_its_site() {
+fn a_renamed_stack_inherits_the_memory_of_its_site() {
     let Some(mut rounds) = Rounds::open(&["shop"], Runner::Sync, Network::ByHand) else { return };
     std::fs::remove_dir_all(rounds.host.sandbox.root().join("author/shop")).expect("the folder");
     let stack = rounds.stack("shop");
@@ -218,7 +218,7 @@ fn a_renamed_stack_inherits_the_debt_of_its_site() {
 }
 
 #[test]
-fn a_kill_during_the_last_wait_loses_no_debt() {
+fn a_kill_during_the_last_wait_forgets_no_site() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     host.write("proxy", &host.traefik(&["--log.level=WARN"]), &Value::Null);
     let astray =
@@ -227,8 +227,8 @@ fn a_kill_during_the_last_wait_loses_no_debt() {
     host.push();
     let sync = host.sandbox.start_renew(["sync"]);
     let file = host.sandbox.state().join("sites/shop.json");
-    wait_for("the debt", 240, || {
-        std::fs::read_to_string(&file).ok().filter(|it| it.contains("debt"))
+    wait_for("the touch", 240, || {
+        std::fs::read_to_string(&file).ok().filter(|it| it.contains("touch"))
     });
     host.await_wait_for("shop");
     sync.kill_alone();

@@ -4,6 +4,7 @@
 //! Without the host's network namespace, for example, `health.local_url` would not reach this host,
 //! and so could not verify a change. This is a check of the admit step, and changes nothing.
 
+use crate::config::Check;
 use crate::decide::plan::{Action, Step};
 use crate::docker::own_container::require_namespace;
 use crate::maps::IntoMap;
@@ -11,7 +12,7 @@ use crate::problem::Problem;
 use crate::reconcile::preflight::Blocked;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::sites;
+use crate::reconcile::sites::named;
 use crate::sys::container::{self, Namespace};
 
 /// Finds the `actions` that could not be carried out or verified as configured. Only a signal or a
@@ -28,8 +29,11 @@ fn check(scope: RunScope<'_>, plan: &Plan, step: Step) -> Result<(), Problem> {
     if service.health.local_url.is_some() {
         require_namespace(Namespace::Network, "health.local_url would not reach this host")?;
     }
-    if container::lacks(Namespace::Network)
-        && !sites::of_target(scope, plan, &plan.observation.record).is_empty()
+    let (stacks, blocks) =
+        (plan.target.effective_stacks(), &plan.observation.record.settings.latest);
+    if service.verify.sites == Check::Demanded
+        && container::lacks(Namespace::Network)
+        && !named::of_stacks(&stacks.list, blocks).is_empty()
     {
         require_namespace(Namespace::Network, "verify.sites would not reach this host's proxy")?;
     }
@@ -38,7 +42,7 @@ fn check(scope: RunScope<'_>, plan: &Plan, step: Step) -> Result<(), Problem> {
             Namespace::Pid,
             "a signal would end the restart policy of its container",
         ),
-        Step::Recreate if service.verify.ports => {
+        Step::Recreate if service.verify.ports == Check::Demanded => {
             require_namespace(Namespace::Pid, "verify.ports cannot see who listens")
         }
         _ => Ok(()),

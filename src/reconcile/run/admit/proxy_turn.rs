@@ -31,9 +31,11 @@ use crate::reconcile::run::pause;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::sites::{
-    self, changed_by, changed_proxies, is_changing, logins, of_others_where, others,
+    self, changed_by, changed_proxies, logins, of_others_where, others,
 };
 use crate::reconcile::run::targets::{Target, difference};
+use crate::reconcile::sites::are_checked;
+use crate::reconcile::sites::changes::is_changing;
 use crate::reconcile::sites::named;
 use crate::reconcile::sites::proxies::Proxies;
 use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
@@ -68,9 +70,8 @@ impl TurnWait {
         plan: &Plan,
         record: &Record,
     ) -> Result<Option<TurnWait>, Problem> {
-        let settings = &scope.service.host_settings;
         let has_turn = scope.cx.clients.tracker.borrow().as_ref().is_some_and(|it| it.has_turn());
-        if scope.is_inner() || has_turn || settings.ignores_sites() {
+        if scope.is_inner() || has_turn || !are_checked(scope.service) {
             return Ok(None);
         }
         let undone =
@@ -194,7 +195,7 @@ fn turn_of(
     let gets_only_images = |keys: &Keys| {
         !keys.is_empty() && keys.iter().all(|key| gets_only_image(scope, plan, record, key))
     };
-    let has_sites = scope.service.host_settings.verifies_sites()
+    let has_sites = are_checked(scope.service)
         && gets_only_images(changed)
         && !named::of_release(record).is_empty();
     let mut turn = ProxyTurn { has_sites, ..ProxyTurn::default() };
@@ -213,7 +214,7 @@ fn turn_of(
     if sites.is_empty() {
         return Ok(turn);
     }
-    let found = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named))?;
+    let found = Proxies::find(scope.cx.clients, sites.iter().map(|(_, named)| named), [])?;
     for (service, named) in sites {
         let endpoints = found.endpoints_for(&named, None);
         // A proxy that is down has no ports.

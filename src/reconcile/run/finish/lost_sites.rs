@@ -1,12 +1,12 @@
-//! The last step of a run: follows up the sites of the service that owe an answer. Changes no container.
+//! The last step of a run: follows up the sites of the service that a change has touched. Changes no container.
 //!
 //! Suppose that one commit changes Traefik and `shop`, and that the site of `shop` falls silent. Each
-//! change excuses the other, so both stay, and the site has a *debt* (`sites::debts`). Once both changes
+//! change is a suspect, so both stay, and the site remains *touched* (`sites::touches`). Once both changes
 //! are over it has `verify.timeout` to answer. After that it is *lost*: every run of `shop` asks it once,
 //! and fails until it answers.
 //!
 //! This comes after the release is stored and the report is complete. So a lost site cannot undo a
-//! change, keep a lease slot or cause a back-off. The deadline is stored with the debt, so any run may
+//! change, keep a lease slot or cause a back-off. The deadline is stored with the touch, so any run may
 //! leave the wait to a later one. It does so whenever it would be in the way: of another run of its pass,
 //! of healing, or of a person.
 
@@ -18,6 +18,7 @@ use crate::answers;
 use crate::clients::freshness::Freshness;
 use crate::clients::tracker::Doing;
 use crate::decide::answers::Phase;
+use crate::decide::next_command::NextCommand;
 use crate::decide::sites::{Pace, Site};
 use crate::events::Role;
 use crate::problem::{Cause, Problem, SITE_CHANGED, SITE_LOST, SITE_SILENT};
@@ -28,11 +29,14 @@ use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::others::OthersInGit;
 use crate::reconcile::run::sites::overtaking::{self, Overtaking};
-use crate::reconcile::run::sites::{self, ROUTE_DELAY, debts, is_changing, round};
+use crate::reconcile::run::sites::{self, ROUTE_DELAY, touches};
+use crate::reconcile::sites::are_checked;
+use crate::reconcile::sites::asking::ask_known;
+use crate::reconcile::sites::changes::{change_of, is_changing};
 use crate::reconcile::sites::named::{self, Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, ask_by};
+use crate::reconcile::sites::proxies::Proxies;
 use crate::state::runs::running_change::RunningChange;
-use crate::state::sites::{Debt, DebtStage, KnownSite, KnownSites, LastReply, Loss};
+use crate::state::sites::{self as known_sites, Heard, KnownSite, KnownSites, Loss, Touch};
 use crate::state::{Record, pause};
 use crate::sys::threads::overlap::side_by_side;
 use crate::wait::{Halt, Resumable, WaitReason};
@@ -49,14 +53,14 @@ pub struct SiteReview {
     overtaking: Overtaking,
 }
 
-/// What becomes of a debt whose site has not answered.
+/// What becomes of a touched site that has not answered.
 #[derive(PartialEq)]
 enum Course {
     /// This run waits for it.
     Wait,
     /// A further run does, at the end of this pass.
     WaitLast,
-    /// A later run does, since a change that excuses the silence is not over.
+    /// A later run does, since a change that may mend it is not over.
     Leave,
     Lose,
 }
@@ -73,7 +77,7 @@ impl SiteReview {
         Box::default()
     }
 
-    /// Asks the sites that owe an answer, and makes the lost ones the error of the `report`.
+    /// Asks the touched sites, and makes the lost ones the error of the `report`.
     ///
     /// # Errors
     /// Never fails: a problem goes into the report.
@@ -98,7 +102,7 @@ impl SiteReview {
             other => other.map(|()| None)?,
         };
         let known = KnownSites::of(&scope.cx.state, scope.name());
-        enter_losses(plan, known.as_ref().unwrap_or(&KnownSites::default()), report);
+        enter_losses(scope, plan, known.as_ref().unwrap_or(&KnownSites::default()), report);
         if let Some(problem) = problem.or(known.err()) {
             fail(report, problem);
         }
@@ -120,20 +124,21 @@ impl SiteReview {
         let (cx, name) = (scope.cx, scope.name());
         let (known, released) = list(scope, plan, record, report)?;
         // A request to a stack whose change has no verdict yet could pass for a customer's.
-        if known.debts().next().is_none() || is_changing(record) {
+        if known.touched().next().is_none() || is_changing(record) {
             return Ok(());
         }
-        let known = self.ask(scope, &known, &released, report)?;
+        let known = self.ask(scope, record, &known, &released, report)?;
         let mut awaited = Vec::new();
-        for (site, entry, debt) in known.debts() {
-            let course = match debt.stage {
-                DebtStage::Lost(_) if is_early(scope, entry) => Course::Wait,
-                DebtStage::Lost(_) | DebtStage::Dormant => continue,
+        for (site, entry, touch) in known.touched() {
+            let course = match entry.loss {
+                _ if touch.is_dormant => continue,
+                Some(_) if is_early(scope, entry) => Course::Wait,
+                Some(_) => continue,
                 // A run on the polls of another can neither wait nor read other stacks.
-                DebtStage::Open if cx.clients.round.freshness.get() == Freshness::Shared => {
+                None if cx.clients.round.freshness.get() == Freshness::Shared => {
                     return Err(Halt::Repeat(Freshness::Own));
                 }
-                DebtStage::Open => self.course(scope, applied, site, debt),
+                None => self.course(scope, applied, site, touch),
             };
             let reply = entry.last.as_ref().map_or("", |last| &last.words);
             match course {
@@ -141,7 +146,7 @@ impl SiteReview {
                 Course::WaitLast => cx.queue.run_last(name),
                 Course::Leave if applied.tried.is_empty() || !applied.failed().is_empty() => {}
                 Course::Leave => report.warn(not_yet(site, reply)),
-                Course::Lose => lose(scope, site, debt)?,
+                Course::Lose => lose(scope, site, entry)?,
             }
         }
         if awaited.is_empty() || cx.clients.fault.load(Ordering::SeqCst) {
@@ -150,7 +155,7 @@ impl SiteReview {
         if cx.clients.round.freshness.get() == Freshness::Shared {
             return Err(Halt::Repeat(Freshness::Own));
         }
-        // The change is over, so this wait neither outlasts a stop nor excuses other sites.
+        // The change is over, so this wait neither outlasts a stop nor is a suspect for other sites.
         cx.clients.stop.end_change();
         if cx.clients.cancel.is_set() {
             return Ok(());
@@ -166,89 +171,91 @@ impl SiteReview {
         Err(Halt::wait(cx.clients.clock, ASK_EVERY, WaitReason::Watch))
     }
 
-    /// Asks the sites with a debt that are due and not at rest, and stores the replies.
+    /// Asks the touched sites that are due and not at rest, and stores the replies.
     fn ask(
         &mut self,
         scope: RunScope<'_>,
+        record: &Record,
         known: &KnownSites,
         released: &BTreeMap<String, StackSite>,
         report: &mut ServiceReport,
     ) -> Result<KnownSites, Problem> {
-        let proxies = Proxies::find(scope.cx.clients, released.values())?;
+        let answered_by =
+            known.touched().filter_map(|(_, it, _)| it.answer.as_ref()?.proxy.clone());
+        let proxies = Proxies::find(scope.cx.clients, released.values(), answered_by)?;
         let awake = |site: &String| released.get(site).filter(|it| !proxies.is_at_rest(it));
         let monotonic = scope.cx.clients.clock.monotonic();
-        let is_due = |site: &String, entry: &KnownSite| match entry.loss() {
+        let is_due = |site: &String, named: &StackSite, entry: &KnownSite| match entry.loss {
+            Some(_) if named::is_stopped(record, named) => false,
+            Some(_) if named::is_under_sablier(record, named) && !entry.is_to_be_asked_anew() => {
+                false
+            }
             Some(_) => !self.asked.contains(site) && !is_early(scope, entry),
             None => self.paces.get(site).is_none_or(|pace| pace.is_due(monotonic)),
         };
-        let due = known.debts().filter(|(site, entry, _)| is_due(site, entry));
-        let due =
-            Vec::from_iter(due.filter_map(|(site, _, debt)| Some((site, awake(site)?, debt))));
+        let due = known.touched().filter_map(|(site, entry, _)| Some((site, awake(site)?, entry)));
+        let due = Vec::from_iter(due.filter(|(site, named, entry)| is_due(site, named, entry)));
         let (now, timeout) = (scope.now(), scope.service.health.timeout);
-        let all_asked = side_by_side(&due, |(_, named, debt)| {
-            ask_by(proxies.endpoints_for_debt(named, debt), named, debt.precedent(), timeout)
+        let all_asked = side_by_side(&due, |(_, named, entry)| {
+            ask_known(&proxies, named, Some(entry), timeout)
         });
-        let mut replies: Vec<(&String, LastReply)> = Vec::new();
+        let mut replies: BTreeMap<&String, Heard> = BTreeMap::new();
         self.heard.clear();
-        for ((site, named, debt), mut asked) in due.into_iter().zip(all_asked) {
+        for ((site, named, entry), mut asked) in due.into_iter().zip(all_asked) {
             let pace = self.paces.entry(site.clone()).or_default();
-            if !matches!(debt.stage, DebtStage::Lost(_)) && asked.mind(pace, monotonic) {
+            if entry.loss.is_none() && asked.mind(pace, monotonic) {
                 report.warn(sites::unchecked(&named.site));
             }
             self.asked.insert(site.clone());
             self.heard.extend((!asked.reply.is_rate_limited()).then(|| site.clone()));
-            replies.push((site, asked.entry(now)));
+            replies.insert(site, asked.heard(now));
         }
         KnownSites::update(&scope.cx.state, scope.name(), |known| {
             for (site, entry) in &mut known.sites {
-                let Some(debt) = &mut entry.debt else { continue };
-                // A clock that was set back must not put the deadline off.
-                debt.since = debt.since.min(scope.now());
-                match (&debt.stage, awake(site)) {
-                    (DebtStage::Open, None) => debt.stage = DebtStage::Dormant,
-                    (DebtStage::Dormant, Some(_)) => {
-                        (debt.stage, debt.since) = (DebtStage::Open, now)
-                    }
-                    (DebtStage::Open | DebtStage::Dormant | DebtStage::Lost(_), _) => {}
+                entry.bound_times(scope.now());
+                let Some(touch) = &mut entry.touch else { continue };
+                // A site that wakes gets its time anew.
+                if touch.is_dormant && awake(site).is_some() {
+                    touch.at = now;
                 }
+                touch.is_dormant = awake(site).is_none();
                 // Of the many silences of one wait, only one that is news is worth a write.
-                let reply = replies.iter().find(|(asked, _)| *asked == site).map(|(_, it)| it);
-                let is_news = |reply: &&LastReply| {
-                    entry.loss().is_some()
+                let is_news = |heard: &&Heard| {
+                    entry.loss.is_some()
                         || entry.is_to_be_asked_anew()
-                        || entry.last.as_ref().is_none_or(|last| last.words != reply.words)
-                        || reply.answered_on.is_some()
+                        || entry.last.as_ref().is_none_or(|last| last.words != heard.last.words)
+                        || heard.answer.is_some()
                 };
-                if let Some(reply) = reply.filter(is_news) {
-                    entry.hear(reply);
+                if let Some(heard) = replies.get(site).filter(is_news) {
+                    entry.hear(heard);
                 }
             }
         })
     }
 
-    /// Decides about an open `debt` whose site is silent.
+    /// Decides about a silent site that is not lost yet.
     fn course(
         &mut self,
         scope: RunScope<'_>,
         applied: &Applied,
         site: &str,
-        debt: &Debt,
+        touch: &Touch,
     ) -> Course {
         let (cx, name) = (scope.cx, scope.name());
         let is_at_work = |party: &String| {
             RunningChange::of(&cx.state, party).is_some_and(|it| !it.changing.is_empty())
         };
         let is_overdue =
-            scope.now() >= debt.since + scope.service.verify.timeout && self.heard.contains(site);
+            scope.now() >= touch.at + scope.service.verify.timeout && self.heard.contains(site);
         let has_failed = !applied.failed().is_empty();
-        let is_excused_in_pass = debt.parties.iter().any(|it| cx.queue.is_pending(it));
-        if (is_excused_in_pass || !is_overdue) && !has_failed && cx.queue.has_earlier_runs(name) {
+        let may_mend_in_pass = touch.parties.iter().any(|it| cx.queue.is_pending(it));
+        if (may_mend_in_pass || !is_overdue) && !has_failed && cx.queue.has_earlier_runs(name) {
             Course::WaitLast
-        } else if debt.parties.iter().any(is_at_work) {
+        } else if touch.parties.iter().any(is_at_work) {
             Course::Leave
         } else if is_overdue {
             Course::Lose
-        } else if has_failed || debt.parties.iter().any(|party| self.is_to_change(scope, party)) {
+        } else if has_failed || touch.parties.iter().any(|party| self.is_to_change(scope, party)) {
             Course::Leave
         } else {
             Course::Wait
@@ -267,11 +274,11 @@ impl SiteReview {
 
 /// Returns true if a lost site is to be asked anew, but the proxy may not have its new routes yet.
 fn is_early(scope: RunScope<'_>, entry: &KnownSite) -> bool {
-    let is_recent = |debt: &Debt| (debt.since..debt.since + ROUTE_DELAY).contains(&scope.now());
-    entry.is_to_be_asked_anew() && entry.debt.as_ref().is_some_and(is_recent)
+    let is_recent = |touch: &Touch| (touch.at..touch.at + ROUTE_DELAY).contains(&scope.now());
+    entry.is_to_be_asked_anew() && entry.touch.as_ref().is_some_and(is_recent)
 }
 
-/// Brings the stored sites in line with the release, and ends the debts of those that git no longer
+/// Brings the stored sites in line with the release, and forgets the silent ones that git no longer
 /// names or checks. Returns them, and the sites of the release by name.
 fn list(
     scope: RunScope<'_>,
@@ -280,40 +287,43 @@ fn list(
     report: &mut ServiceReport,
 ) -> Result<(KnownSites, BTreeMap<String, StackSite>), Problem> {
     let (state, stacks) = (&scope.cx.state, &plan.target.stacks.list);
-    let by_name = |named: StackSite| (named.site.to_string(), named);
-    let mut released = BTreeMap::from_iter(named::of_release(record).into_iter().map(by_name));
-    let stored = KnownSites::of(state, scope.name())?;
-    let mut in_git = BTreeSet::new();
-    if stored.debts().next().is_some() && scope.service.host_settings.verifies_sites() {
+    let (mut released, stored) = (named::by_name(record), KnownSites::of(state, scope.name())?);
+    let is_checked = are_checked(scope.service);
+    // Git is read only for a site that may have to be forgotten.
+    let doubtful = stored.sites.iter().filter(|(site, it)| {
+        it.answer.is_some() && (it.is_in_doubt() || !released.contains_key(*site) || !is_checked)
+    });
+    let (doubtful, mut in_git) = (Vec::from_iter(doubtful), BTreeSet::new());
+    if !doubtful.is_empty() && is_checked {
         let named = named::of_stacks(stacks, &record.settings.latest);
         in_git.extend(named.iter().map(|it| it.site.to_string()));
         // A label with a typo names no site, but its author has not meant to remove one.
-        for (site, entry, _) in stored.debts().filter(|it| sites::has_typo(stacks, &it.1.servers)) {
-            in_git.insert(site.clone());
-            released
-                .extend(garbled(site, entry).filter(|_| !released.contains_key(site)).map(by_name));
-        }
-    }
-    // A debt that is not lost yet may come before the first release of its stack.
-    let is_owed = |site: &String, entry: &KnownSite| {
-        in_git.contains(site) && (released.contains_key(site) || entry.loss().is_none())
-    };
-    for (site, _, debt) in stored.debts().filter(|(site, ..)| !in_git.contains(*site)) {
-        debts::pass_on(scope, site, debt)?;
-    }
-    if let Some(remarks) = &mut report.remarks
-        && stored.losses().any(|(site, entry, _)| !is_owed(site, entry))
-    {
-        remarks.lost_sites = LostSites::Dropped;
-    }
-    let known = KnownSites::update(state, scope.name(), |known| {
-        for (site, entry) in &mut known.sites {
-            // A debt that has come just now is left to the next poll.
-            if stored.debts().any(|(seen, ..)| seen == site) && !is_owed(site, entry) {
-                entry.debt = None;
+        for (site, entry) in doubtful
+            .iter()
+            .filter(|(_, it)| it.touch.is_some() && sites::has_typo(stacks, &it.servers))
+        {
+            in_git.insert((*site).clone());
+            if let Some(named) = garbled(site, entry) {
+                released.entry((*site).clone()).or_insert(named);
             }
         }
-        known.sites.retain(|site, entry| released.contains_key(site) || entry.debt.is_some());
+    }
+    // A touch may come before the first release of its stack.
+    let is_expected = |site: &String, entry: &KnownSite| match &entry.touch {
+        _ if !in_git.contains(site) => false,
+        Some(_) => released.contains_key(site) || entry.loss.is_none(),
+        None => scope.service.verify.watches_sites || entry.loss.is_none(),
+    };
+    let dropped = Vec::from_iter(doubtful.into_iter().filter(|(site, it)| !is_expected(site, it)));
+    let mut others = OthersInGit::default();
+    for (site, entry) in dropped.iter().filter(|(site, _)| is_checked && !in_git.contains(*site)) {
+        touches::pass_on(scope, &mut others, site, entry)?;
+    }
+    let known = KnownSites::update(state, scope.name(), |known| {
+        for (site, _) in &dropped {
+            known.sites.entry((*site).clone()).and_modify(KnownSite::forget);
+        }
+        known.sites.retain(|site, entry| released.contains_key(site) || entry.touch.is_some());
         for (site, named) in &released {
             let entry = known.sites.entry(site.clone()).or_default();
             let answered_on = entry.last.as_ref().and_then(|last| last.answered_on);
@@ -327,20 +337,25 @@ fn list(
     let place = |name: &String| Site::parse(name).map(|it| Site::named(it.host(), it.path()));
     let is_known = |site| known.sites.keys().any(|it| it == site || place(it) == place(site));
     let removed = stored.sites.keys().filter(|site| !is_known(site));
-    tell_removals(scope, removed, report);
+    tell_removals(scope, &mut others, removed, report);
+    if let Some(remarks) = &mut report.remarks
+        && dropped.iter().any(|(_, it)| it.loss.is_some() && it.touch.is_some())
+    {
+        remarks.lost_sites = LostSites::Dropped;
+    }
     Ok((known, released))
 }
 
 /// Names the sites that the release no longer has, unless git gives them to another service.
 fn tell_removals<'s>(
     scope: RunScope<'_>,
+    in_git: &mut OthersInGit,
     removed: impl Iterator<Item = &'s String>,
     report: &mut ServiceReport,
 ) {
-    let mut in_git = OthersInGit::default();
     let mut has_heir =
         |site| Site::parse(site).is_ok_and(|it| in_git.heir_of(scope, &it).is_some());
-    let is_told = scope.service.host_settings.verifies_sites();
+    let is_told = are_checked(scope.service);
     for site in removed.filter(|site| is_told && !has_heir(site)) {
         let message = format!("the site {site} was removed");
         let advice = "revert the commit if that is a mistake";
@@ -354,33 +369,42 @@ fn garbled(name: &str, entry: &KnownSite) -> Option<StackSite> {
     Some(StackSite { site, project, source: Source::Label, servers: entry.servers.clone() })
 }
 
-/// Stores that a site is lost, unless its debt has got more time meanwhile.
-fn lose(scope: RunScope<'_>, site: &str, debt: &Debt) -> Result<(), Problem> {
-    let services = debt.parties.iter().map(String::as_str).chain([scope.name()]);
-    let changes = services.filter_map(|service| round::change_of(scope, service, debt.answered_at));
+/// Stores that a site is lost, unless it has got more time since it was `seen`.
+fn lose(scope: RunScope<'_>, site: &str, seen: &KnownSite) -> Result<(), Problem> {
+    let (Some(answer), Some(touch)) = (&seen.answer, &seen.touch) else { return Ok(()) };
+    let services = touch.parties.iter().map(String::as_str).chain([scope.name()]);
+    let changes = services.filter_map(|service| change_of(&scope.cx.state, service, answer.at));
     let loss =
         Loss { at: scope.now(), commit: scope.cx.target.id.clone(), changes: changes.collect() };
     let stored = KnownSites::update(&scope.cx.state, scope.name(), |known| {
-        let present = known.sites.get_mut(site).and_then(|entry| entry.debt.as_mut());
-        if let Some(present) = present.filter(|it| it.since == debt.since) {
-            present.stage = DebtStage::Lost(loss.clone());
+        let is_as_seen =
+            |entry: &&mut KnownSite| entry.touch.as_ref().is_some_and(|it| it.at == touch.at);
+        if let Some(entry) = known.sites.get_mut(site).filter(is_as_seen) {
+            entry.loss = Some(loss.clone());
         }
     });
     stored.map(drop)
 }
 
-/// The warning for a site whose debt is left to a later run.
+/// The warning for a site whose verdict is left to a later run.
 fn not_yet(site: &str, reply: &str) -> Problem {
     let message = format!(
-        "{site} has no verdict yet ({reply}); its proxy or its login has stopped or is changing, so \
+        "{site} has no verdict yet ({reply}); something on the way to it has stopped or is changing, so \
          it is asked again after that"
     );
     Problem::setup(SITE_SILENT.cause(), message, "`renew status` shows what comes of it")
 }
 
-/// Adds the lost sites to the failures in a `report`. They are its error, unless it has another.
-fn enter_losses(plan: &Plan, known: &KnownSites, report: &mut ServiceReport) {
-    let Some(problem) = known.problem() else { return };
+/// Adds the sites that were lost after a change to the failures in a `report`. They are its error,
+/// unless it has another.
+fn enter_losses(scope: RunScope<'_>, plan: &Plan, known: &KnownSites, report: &mut ServiceReport) {
+    if let Some(remarks) = &mut report.remarks {
+        remarks.site_recovered_at =
+            known.sites.values().filter_map(|it| Some(it.recovery?.at)).max();
+    }
+    let lost = || known.losses().filter(|(_, entry, _)| entry.touch.is_some());
+    let accept = NextCommand::Accept.command(scope.name());
+    let Some(problem) = known_sites::problem(lost(), &accept) else { return };
     fail(report, problem.clone());
     let role = match report.error.as_ref().map(|error| &error.cause) {
         Some(cause) if *cause == SITE_LOST.cause() => Role::Error,
@@ -393,7 +417,7 @@ fn enter_losses(plan: &Plan, known: &KnownSites, report: &mut ServiceReport) {
     }
     let Some(remarks) = &mut report.remarks else { return };
     remarks.lost_sites = LostSites::Present;
-    for (site, entry, _) in known.losses() {
+    for (site, entry, _) in lost() {
         let Some(key) = entry.servers.first() else { continue };
         remarks.failures.all.push(failures::of_site(
             plan,

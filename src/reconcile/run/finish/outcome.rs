@@ -15,7 +15,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::change::{evidence, host_files};
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::sites::debts;
+use crate::reconcile::run::sites::touches;
 use crate::reconcile::run::skipped_rollback::{command, not_rolled_back};
 use crate::reconcile::run::targets::{Target, waits};
 use crate::reconcile::verify::Verdict;
@@ -29,7 +29,7 @@ pub fn record(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<Outcome, Problem> {
-    let noted = debts::note(scope, plan, record, applied);
+    let noted = touches::note(scope, plan, record, applied);
     plan.vetoes.add(Source::Record, Extent::LeftOut, noted.err());
     // Check the containers that the run has not touched. A compose service that the record does not
     // have yet may be in a crash loop.

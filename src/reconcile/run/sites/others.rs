@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
-
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
@@ -14,10 +12,12 @@ use crate::reconcile::run::behind::behind_in;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::targets::other_services;
 pub use crate::reconcile::run::targets::other_services::all;
+use crate::reconcile::sites::are_checked;
 use crate::reconcile::sites::named;
+use crate::stacks::model::network::hosts::HostNames;
 use crate::stacks::stack::{Stack, Stacks};
+use crate::state::Record;
 use crate::state::runs::compared::Compared;
-use crate::state::{History, Record, Release, StateDir, releases};
 
 /// What the target commit declares for other services, by name; `None` if it does not resolve.
 #[derive(Default)]
@@ -55,7 +55,7 @@ impl OthersInGit {
         let (stacks, _) = self.resolve(scope, other)?;
         let blocks = stacks.settings.as_ref().map_or(&[][..], |it| &it.blocks);
         let is_named = named::of_stacks(&stacks.list, blocks).iter().any(|it| it.site == *site);
-        Some(is_named && other.with_settings(blocks).host_settings.verifies_sites())
+        Some(is_named && are_checked(&other.with_settings(blocks)))
     }
 
     /// Finds the other service for which the target commit names a `site`, with its check on.
@@ -105,36 +105,12 @@ pub fn owner_of<'a>(scope: RunScope<'a>, key: &ServiceKey) -> Option<(&'a Servic
     })
 }
 
-/// The difference between the present release of a service and an earlier one.
-pub struct RecentChange {
-    /// The compose services that have another version, or have come or gone.
-    pub keys: Keys,
-    /// The earlier release, if that is still kept.
-    pub from: Option<Release>,
-}
-
-/// Finds what the releases of a `service` have changed since the time `at`. Healing is no change, and
-/// neither is one that was rolled back.
-pub fn changed_since(
-    state: &StateDir,
-    service: &str,
-    record: &Record,
-    at: DateTime<Utc>,
-) -> Option<RecentChange> {
-    record.at.filter(|written| *written > at)?;
-    // The history lacks a release until its run has ended.
-    let released = History::read_status(state, service).unwrap_or_default().released;
-    let is_older = |id| released.get(&id).is_some_and(|since| *since <= at);
-    if is_older(record.release) {
-        return None;
+/// Returns true if the release in a `record` names one of these `hosts`, which are outside it. Many
+/// stacks have a `db`, and each means its own.
+pub fn names_outside(record: &Record, mut hosts: HostNames) -> bool {
+    let definitions = || record.services().map(|(key, it)| (key, &it.definition["service"]));
+    for (key, definition) in definitions() {
+        hosts = hosts.without(&HostNames::declared(&key.service, [definition], []));
     }
-    let mut keys: Keys = record.services().map(|(key, _)| key).collect();
-    let earlier = releases::load(state, service).into_iter().rfind(|it| is_older(it.id));
-    if let Some(earlier) = &earlier {
-        keys.extend(earlier.services().map(|(key, _)| key));
-        keys.retain(|key| {
-            earlier.service(key).zip(record.service(key)).is_none_or(|(old, new)| !old.runs_as(new))
-        });
-    }
-    Some(RecentChange { keys, from: earlier })
+    definitions().any(|(_, definition)| hosts.are_in_definition(definition))
 }

@@ -56,7 +56,7 @@ fn lift_site_failures(scope: RunScope<'_>, record: &mut Record) {
         return;
     }
     let service = scope.configured.with_settings(&record.settings.latest);
-    if service.host_settings.ignores_sites() && service.health.local_url.is_none() {
+    if !service.verify.sites.is_on() && service.health.local_url.is_none() {
         for of_project in record.quarantine.values_mut() {
             of_project
                 .values_mut()

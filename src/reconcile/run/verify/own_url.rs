@@ -36,6 +36,7 @@ use crate::reconcile::run::comparison::Comparison;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::overtaking::{self, Overtaker, Overtaking};
+use crate::reconcile::sites::are_checked;
 use crate::reconcile::verify::neighbours::Neighbours;
 use crate::reconcile::verify::readiness::DatabaseWatch;
 use crate::reconcile::verify::{Verdict, poll_again};
@@ -290,7 +291,7 @@ fn changes_to_check(
     record: &Record,
     applied: &Applied,
 ) -> BTreeSet<ServiceKey> {
-    let has_sites = scope.service.host_settings.verifies_sites() || record.pending.sites.is_some();
+    let has_sites = are_checked(scope.service) || record.pending.sites.is_some();
     let has_url_or_sites = scope.service.health.local_url.is_some() || has_sites;
     // A service that is being taken down is not expected to answer.
     if !has_url_or_sites || scope.service.has_left_git() {

@@ -1,14 +1,14 @@
 //! The part of the check after a change (`own_url`) that asks the sites. Changes no container.
 //!
 //! A site that answered before the change is *owed*: it is asked until it answers, or the time is
-//! over. Its silence then speaks against the change, unless `excuses` finds another cause. A site
-//! whose silence is excused anyway is not waited for. Any other site of a changed stack is asked only
+//! over. Its silence then speaks against the change, unless there are other `suspects`, or the change
+//! has locked it on purpose. A site with another suspect is not waited for. Any other site of a changed stack is asked only
 //! so that the notice can say that it does not answer.
 //!
 //! A login may shut one site out on purpose, or that site may have a fault of its own. So the sites that
 //! it guards speak against its change only if none of them answers.
 
-mod excuses;
+mod suspects;
 mod watched;
 
 use std::collections::BTreeSet;
@@ -17,16 +17,20 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::decide::needs::Keys;
-use crate::decide::plan::{ServiceKey, Step};
+use crate::decide::plan::{Action, ServiceKey, Step};
+use crate::decide::sites::{Locks, Precedent};
 use crate::problem::{Problem, SITE_SILENT};
 use crate::reconcile::run::applied::{Applied, SiteResult};
 use crate::reconcile::run::behind::behind;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::RunScope;
 use crate::reconcile::run::sites::others::OthersInGit;
-use crate::reconcile::run::sites::{self, ROUTE_DELAY, logins};
+use crate::reconcile::run::sites::{self, ROUTE_DELAY, locks, logins};
+use crate::reconcile::sites::are_checked;
+use crate::reconcile::sites::asking::{Asked, Question};
+use crate::reconcile::sites::changes::is_changing;
 use crate::reconcile::sites::named::StackSite;
-use crate::reconcile::sites::proxies::{Proxies, ask_by};
+use crate::reconcile::sites::proxies::Proxies;
 use crate::stacks::model::network::sites::route_labels_that_differ;
 use crate::stacks::stack::declared;
 use crate::state::Record;
@@ -34,13 +38,15 @@ use crate::state::record::sites::{AnsweredSite, SitesBefore};
 use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
 use crate::text::list::join_first;
-use excuses::Excuses;
+use suspects::{Suspects, joining};
 use watched::{OwedBy, Watched};
 
 /// The time for which a container has run when it gets its first verdict.
 const FIRST_VERDICT: Duration = Duration::from_secs(1);
 /// The time that a program gets to read its files after a signal. It has no soak.
 const RELOAD_TIME: Duration = Duration::from_secs(1);
+/// The hint for a site that is silent behind a new lock.
+const LOCKED: &str = "the change stays, since it may have locked the site on purpose";
 
 /// The sites of one change that have not answered yet.
 #[derive(Default)]
@@ -49,6 +55,8 @@ pub struct SiteCheck {
     before: SitesBefore,
     /// The compose services of the change.
     changed: Keys,
+    /// The definitions of the release.
+    released: Vec<(ServiceKey, Value)>,
     in_git: OthersInGit,
     /// Until this monotonic time an answer may come from the configuration before a signal, or by
     /// the route of the old labels: a new container often gets the address of the old one.
@@ -69,7 +77,7 @@ impl SiteCheck {
         applied: &Applied,
         changed: &Keys,
     ) -> SiteCheck {
-        if changed.is_empty() || scope.service.host_settings.ignores_sites() {
+        if changed.is_empty() || !are_checked(scope.service) {
             return SiteCheck::default();
         }
         let before = record.pending.sites.clone().unwrap_or_default();
@@ -96,7 +104,9 @@ impl SiteCheck {
         } else {
             now
         };
+        let released = record.services().filter(|_| !open.is_empty());
         SiteCheck {
+            released: released.map(|(key, it)| (key, it.definition["service"].clone())).collect(),
             open,
             before,
             changed: changed.clone(),
@@ -125,7 +135,7 @@ impl SiteCheck {
     /// Names the sites that are still waited for, each with its last reply.
     pub fn describe(&self) -> String {
         let asked = self.open.iter().filter(|_| self.was_asked);
-        sites::listed(asked.map(|it| format!("{} ({})", it.named.site, it.last_reply)))
+        sites::listed(asked.map(|it| format!("{} ({})", it.named.site, it.words)))
     }
 
     /// Returns true if no site is left to ask.
@@ -158,53 +168,101 @@ impl SiteCheck {
         }
         self.was_asked = true;
         let (clients, timeout) = (scope.cx.clients, scope.service.health.timeout);
-        let proxies = Proxies::find(clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, in_git, working_logins, .. } = self;
-        let mut excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
+        let front = self.open.iter().flat_map(Watched::front).filter(|key| !key.project.is_empty());
+        let proxies = Proxies::find(clients, self.open.iter().map(|it| &it.named), front)?;
         // A request to a stack that has begun its own change could pass for a customer's, and keep
         // its snapshot from being restored.
-        open.retain(|it| match &it.owed_by {
-            _ if proxies.is_at_rest(&it.named) => false,
-            OwedBy::Proxy(before) | OwedBy::Logins(before, _) => {
-                !excuses.is_changing(&before.service)
-            }
-            OwedBy::OwnStack(_) | OwedBy::Nobody { .. } => true,
+        let is_busy = |other: &str| {
+            other != scope.name() && scope.cx.state.record(other).is_ok_and(|it| is_changing(&it))
+        };
+        self.open.retain(|it| {
+            !proxies.is_at_rest(&it.named) && !it.before().is_some_and(|it| is_busy(&it.service))
         });
-        let (asked_at, now) = (scope.now(), clients.clock.monotonic());
-        let due = Vec::from_iter(open.extract_if(.., |it| it.pace.is_due(now)));
+        let now = clients.clock.monotonic();
+        let mut due = Vec::from_iter(self.open.extract_if(.., |it| it.pace.is_due(now)));
+        for watched in due.iter_mut().filter(|it| it.locks.is_none() && !scope.is_rollback()) {
+            let Some(site) = Some(&watched.named).zip(watched.before()) else { continue };
+            watched.locks =
+                Some(locks::added(scope, plan, &self.released, &mut self.in_git, &proxies, site)?);
+        }
+        let (answered_at, no_locks) = (self.before.at, Locks::new());
         let replies = side_by_side(&due, |it| {
-            let endpoints = proxies.endpoints_for(&it.named, it.before().map(|it| &it.proxy));
-            ask_by(endpoints, &it.named, it.precedent(), timeout)
+            let before = it.before().map(|before| before.answer(answered_at));
+            let (site, locks) = (&it.named.site, it.locks.as_ref().unwrap_or(&no_locks));
+            let question = Question {
+                site,
+                before: before.as_ref(),
+                otherwise: Precedent::Silent,
+                locks,
+                timeout,
+            };
+            question.ask(&proxies.endpoints_for(&it.named, it.before().map(|it| &it.proxy)))
         });
-        for (watched, mut asked) in due.into_iter().zip(replies) {
-            let mut watched = Watched { last_reply: asked.reply, asked_at: now, ..watched };
-            let is_unchecked = asked.mind(&mut watched.pace, now);
-            let logins = watched.logins.clone();
-            let result = SiteResult { reply: asked.entry(asked_at), hint: None, logins };
-            let service = watched.before().map_or(scope.name(), |it| &it.service).to_owned();
-            let of_service = applied.site_results.entry(service).or_default();
-            of_service.insert(watched.named.site.to_string(), result);
-            match &watched.owed_by {
-                _ if is_unchecked => {
-                    applied.site_warnings.push(sites::unchecked(&watched.named.site))
-                }
-                owed_by if asked.status.is_some() => {
-                    if let OwedBy::Logins(_, logins) = owed_by {
-                        working_logins.extend(logins.iter().cloned());
-                    }
-                    applied.site_warnings.extend(watched.lost_https(asked.port()));
-                    applied.site_news.extend(watched.news());
-                }
-                OwedBy::Nobody { wait_until, .. }
-                    if now >= *wait_until && !asked.reply.is_rate_limited() =>
-                {
-                    applied.site_warnings.extend(watched.warning());
-                }
-                _ if excuses.cover(&watched)? => {}
-                _ => open.push(watched),
+        for (watched, asked) in due.into_iter().zip(replies) {
+            let (last_reply, words) = (asked.reply, asked.words());
+            let mut watched = Watched { last_reply, words, asked_at: now, ..watched };
+            if !self.settles(scope, plan, applied, &mut watched, asked)
+                && !self.others(scope, plan, applied, &proxies).exist(&watched)?
+            {
+                self.open.push(watched);
             }
         }
         Ok(())
+    }
+
+    /// Takes note of what a site has said when it was `asked`. Returns true if that ends the wait for it.
+    fn settles(
+        &mut self,
+        scope: RunScope<'_>,
+        plan: &Plan,
+        applied: &mut Applied,
+        watched: &mut Watched,
+        mut asked: Asked<'_>,
+    ) -> bool {
+        let is_unchecked = asked.mind(&mut watched.pace, watched.asked_at);
+        let heard = asked.heard(scope.now());
+        let mut parties = joining(scope, plan, &(&behind(plan, watched.front()) & &self.changed));
+        parties.extend(watched.logins.iter().map(|login| login.service.clone()));
+        let locks = watched.locks.clone().unwrap_or_default();
+        let service = watched.before().map_or(scope.name(), |it| &it.service).to_owned();
+        let result = SiteResult { heard: heard.clone(), hint: None, parties, locks };
+        applied
+            .site_results
+            .entry(service)
+            .or_default()
+            .insert(watched.named.site.to_string(), result);
+        match (&watched.owed_by, &heard.answer) {
+            _ if is_unchecked => applied.site_warnings.push(sites::unchecked(&watched.named.site)),
+            (owed_by, Some(answer)) => {
+                if let OwedBy::Logins(_, logins) = owed_by {
+                    self.working_logins.extend(logins.iter().cloned());
+                }
+                applied.site_warnings.extend(watched.lost_https(asked.port()));
+                applied
+                    .site_news
+                    .extend(watched.news().into_iter().chain(watched.lost_addresses(answer)));
+            }
+            (OwedBy::Nobody { wait_until, .. }, None)
+                if watched.asked_at >= *wait_until && !heard.is_rate_limited =>
+            {
+                applied.site_warnings.extend(watched.warning());
+            }
+            (_, None) => return false,
+        }
+        true
+    }
+
+    /// Prepares the search for other suspects among the containers that the `proxies` have.
+    fn others<'a>(
+        &'a mut self,
+        scope: RunScope<'a>,
+        plan: &'a Plan,
+        applied: &Applied,
+        proxies: &'a Proxies,
+    ) -> Suspects<'a> {
+        let mut own = &self.changed | &applied.restarted_dependents;
+        own.extend(applied.tried.iter().map(Action::key));
+        Suspects { scope, plan, proxies, before: &self.before, own, in_git: &mut self.in_git }
     }
 
     /// The compose services that the open sites need for an answer.
@@ -227,32 +285,35 @@ impl SiteCheck {
         applied: &mut Applied,
         timeout: Duration,
     ) -> Result<Vec<(ServiceKey, String)>, Problem> {
-        let proxies = Proxies::find(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
-        let SiteCheck { open, before, changed, in_git, working_logins, .. } = self;
-        let excuses = Excuses { scope, plan, proxies: &proxies, before, changed, in_git };
+        // Only now is it worth looking for suspects in the whole host.
+        let proxies = Proxies::of_host(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
         let mut silent: Vec<(Keys, String)> = Vec::new();
-        for watched in std::mem::take(open) {
-            let Some(before) = watched.before().filter(|_| !watched.is_spared_by(working_logins))
+        for watched in std::mem::take(&mut self.open) {
+            let Some(before) =
+                watched.before().filter(|_| !watched.is_spared_by(&self.working_logins))
             else {
                 applied.site_warnings.extend(watched.warning());
                 continue;
             };
-            if let Some(hint) =
-                excuses.outdated_address(&watched.named, before, watched.last_reply)?
-            {
+            let mut others = self.others(scope, plan, applied, &proxies);
+            let hint = match watched.is_locked() {
+                true => Some(LOCKED.to_owned()),
+                false => others.outdated_address(&watched.named, before, watched.last_reply)?,
+            };
+            if hint.is_some() || others.exist(&watched)? {
                 let of_service = applied.site_results.entry(before.service.clone()).or_default();
-                of_service.entry(before.site.clone()).and_modify(|it| it.hint = Some(hint));
+                of_service.entry(before.site.clone()).and_modify(|it| it.hint = hint);
                 continue;
             }
             let message = watched.failure(before, scope.name(), timeout);
-            silent.push((suspects(plan, &watched, changed), message));
-            open.push(watched);
+            silent.push((suspects(plan, &watched, &self.changed), message));
+            self.open.push(watched);
         }
         self.has_failed = !silent.is_empty();
         let blamed: BTreeSet<&ServiceKey> = silent.iter().flat_map(|(keys, _)| keys).collect();
         let against = |key: &ServiceKey| {
             let own = silent.iter().filter(|(keys, _)| keys.contains(key));
-            (key.clone(), describe(scope, &Vec::from_iter(own.map(|(_, it)| it.clone()))))
+            (key.clone(), join_first(&Vec::from_iter(own.map(|(_, it)| it.clone())), "; "))
         };
         Ok(blamed.into_iter().map(against).collect())
     }
@@ -297,8 +358,8 @@ fn select(
             Some(before) if is_in_stack_of(changed) => OwedBy::OwnStack(before),
             Some(before) => in_front(before),
             None if !warns_of_silence || !is_in_stack_of(&deployed) => continue,
-            // A site with an older debt is asked at the end of the run.
-            None if known.debt_of(&named.site).is_some() => continue,
+            // A site that has answered at some time is asked at the end of the run.
+            None if known.answer_of(&named.site).is_some() => continue,
             None if kept.iter().any(|old| old.site == named.site) => {
                 let entry = known.sites.get(&named.site.to_string()).filter(|it| it.was_silent());
                 let earlier_silence = entry.and_then(|it| it.last.clone()).map(|last| last.words);
@@ -340,14 +401,4 @@ fn suspects(plan: &Plan, watched: &Watched, changed: &Keys) -> Keys {
     let needed = &behind(plan, watched.front()) & changed;
     let is_near = |key: &&ServiceKey| watched.front().any(|it| it.project == key.project);
     if needed.is_empty() { changed.iter().filter(is_near).cloned().collect() } else { needed }
-}
-
-/// Joins the messages about some sites, and adds the way to switch the check off.
-fn describe(scope: RunScope<'_>, messages: &[String]) -> String {
-    let way_out = if scope.service.host_settings.lets_stack_set("verify.sites") {
-        "`x-renew: {verify: {sites: false}}` in this stack switches this check off"
-    } else {
-        "to switch this check off, set verify.sites to false for this service in renew.json"
-    };
-    format!("{}; {way_out}", join_first(messages, "; "))
 }

@@ -101,7 +101,7 @@ pub fn uses_lowest_exposed(labels: &BTreeMap<String, String>) -> bool {
 }
 
 /// Returns true if there are labels for Traefik, and they do not disable it.
-fn is_addressed(labels: &BTreeMap<String, String>) -> bool {
+pub fn is_addressed(labels: &BTreeMap<String, String>) -> bool {
     labels.keys().any(|label| label.to_ascii_lowercase().starts_with("traefik."))
         && !is_disabled(labels)
 }
@@ -176,7 +176,7 @@ pub fn middlewares_of(router: &Router) -> BTreeSet<String> {
 }
 
 /// Reads a list of middlewares. One of another provider keeps its suffix, so no label defines it.
-fn names_in(list: &str) -> BTreeSet<String> {
+pub fn names_in(list: &str) -> BTreeSet<String> {
     list.split(',').map(|name| name.trim().trim_end_matches("@docker").to_owned()).collect()
 }
 

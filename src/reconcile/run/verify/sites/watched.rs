@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::ServiceKey;
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Pace, Precedent, Reply};
+use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Locks, Pace, Reply};
 use crate::problem::{Problem, SITE_CHANGED, SITE_SILENT};
 use crate::reconcile::sites::named::{Source, StackSite};
 use crate::state::record::sites::{AnsweredSite, Login};
+use crate::state::sites::Answer;
 use crate::text::list::join_first;
 
 pub struct Watched {
@@ -18,7 +19,11 @@ pub struct Watched {
     pub logins: Vec<Login>,
     /// The names of the labels for the proxy that the change has set otherwise.
     pub changed_labels: BTreeSet<String>,
+    /// What the change has put in its way; `None` until it is first asked.
+    pub locks: Option<Locks>,
     pub last_reply: Reply,
+    /// That reply in words.
+    pub words: String,
     /// This time is monotonic.
     pub asked_at: Duration,
     pub pace: Pace,
@@ -49,7 +54,9 @@ impl Watched {
             owed_by,
             logins: Vec::new(),
             changed_labels: BTreeSet::new(),
+            locks: None,
             last_reply,
+            words: last_reply.to_string(),
             asked_at,
             pace,
         };
@@ -64,11 +71,6 @@ impl Watched {
             }
             OwedBy::Nobody { .. } => None,
         }
-    }
-
-    pub fn precedent(&self) -> Precedent {
-        let answered = |it: &AnsweredSite| Precedent::Answered { status: it.status, port: it.port };
-        self.before().map_or(Precedent::Silent, answered)
     }
 
     /// The compose services that take a request for it.
@@ -91,23 +93,37 @@ impl Watched {
 
     /// The warning for a site that answered by https before, and answers on this `port` now.
     pub fn lost_https(&self, port: Option<u16>) -> Option<Problem> {
-        let before = self.before().filter(|it| it.port == HTTPS_PORT && port == Some(HTTP_PORT))?;
+        let before =
+            self.before().filter(|it| it.first.port == HTTPS_PORT && port == Some(HTTP_PORT))?;
         Some(site_silent(format!("{} no longer answers by https, only by plain http", before.site)))
     }
 
     /// The remark on a site that answers, and did so with another class of status or not at all.
     pub fn news(&self) -> Option<Problem> {
-        let old = match (&self.owed_by, self.before().map(|it| Reply::stored(it.status))) {
+        let old = match (&self.owed_by, self.before().map(|it| Reply::stored(it.first.status))) {
             (OwedBy::Nobody { earlier_silence, .. }, _) => earlier_silence.clone()?,
             (_, old) => old.filter(|old| !old.has_class_of(self.last_reply))?.to_string(),
         };
         let (site, new) = (&self.named.site, self.last_reply);
-        let message = format!("the reply of {site} has changed (before: {old}; now: {new})");
-        Some(Problem::setup(
-            SITE_CHANGED.cause(),
-            message,
-            "revert the commit if that is a mistake",
-        ))
+        let lock = if self.is_locked() { ", and the change has put a lock before it" } else { "" };
+        Some(site_changed(format!(
+            "the reply of {site} has changed (before: {old}; now: {new}){lock}"
+        )))
+    }
+
+    /// The remark on a site that gives this `answer`, and no longer does at all of its addresses.
+    pub fn lost_addresses(&self, answer: &Answer) -> Option<Problem> {
+        let before = self.before().filter(|it| !it.further.is_empty())?;
+        let old = [&before.first].into_iter().chain(&before.further).filter_map(|it| it.address);
+        let lost = old.filter(|old| answer.places().all(|new| new.address != Some(*old)));
+        let lost = Vec::from_iter(lost.map(|it| it.to_string())).join(", ");
+        (!lost.is_empty())
+            .then(|| site_changed(format!("{} no longer answers at {lost}", before.site)))
+    }
+
+    /// Returns true if a lock of the change may be what gives its last reply.
+    pub fn is_locked(&self) -> bool {
+        self.locks.iter().flatten().any(|lock| lock.may_explain(self.last_reply))
     }
 
     /// Says that an owed site is still silent after the `timeout`. The change is of this `service`.
@@ -132,11 +148,15 @@ impl Watched {
         format!(
             "{}{aside} answered before the change ({}), and still fails {} s after it ({}){labels}",
             before.site,
-            Reply::stored(before.status),
+            Reply::stored(before.first.status),
             timeout.as_secs(),
-            self.last_reply
+            self.words
         )
     }
+}
+
+fn site_changed(message: String) -> Problem {
+    Problem::setup(SITE_CHANGED.cause(), message, "revert the commit if that is a mistake")
 }
 
 fn site_silent(message: String) -> Problem {

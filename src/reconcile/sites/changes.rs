@@ -1,29 +1,69 @@
-//! Words the changes of the round in which a site was lost, and the ways to undo them. Changes nothing.
+//! Finds what a service has changed since a site has answered, and words that with the way to undo it.
+//! Changes nothing.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use super::others::{self, RecentChange};
+use crate::decide::needs::Keys;
 use crate::decide::next_command::NextCommand;
 use crate::decide::plan::ServiceKey;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::{Record, ServiceRecord};
+use crate::state::{History, Record, Release, ServiceRecord, StateDir, releases};
 
 /// The way back where no release is.
 const REVERT: &str = "`git revert` of its commit undoes a stack that has come or gone";
 
+/// Returns true if a run has begun to change the service of a `record`, and has not finished.
+pub fn is_changing(record: &Record) -> bool {
+    let mut attempts = record.attempts.values().flat_map(|all| all.values());
+    attempts.any(|attempt| !attempt.ended) || !record.data.stopped.is_empty()
+}
+
+/// The difference between the present release of a service and an earlier one.
+pub struct RecentChange {
+    /// The compose services that have another version, or have come or gone.
+    pub keys: Keys,
+    /// The earlier release, if that is still kept.
+    pub from: Option<Release>,
+}
+
+/// Finds what the releases of a `service` have changed since the time `at`. Healing is no change, and
+/// neither is one that was rolled back.
+pub fn changed_since(
+    state: &StateDir,
+    service: &str,
+    record: &Record,
+    at: DateTime<Utc>,
+) -> Option<RecentChange> {
+    record.at.filter(|written| *written > at)?;
+    // The history lacks a release until its run has ended.
+    let released = History::read_status(state, service).unwrap_or_default().released;
+    let is_older = |id| released.get(&id).is_some_and(|since| *since <= at);
+    if is_older(record.release) {
+        return None;
+    }
+    let mut keys: Keys = record.services().map(|(key, _)| key).collect();
+    let earlier = releases::load(state, service).into_iter().rfind(|it| is_older(it.id));
+    if let Some(earlier) = &earlier {
+        keys.extend(earlier.services().map(|(key, _)| key));
+        keys.retain(|key| {
+            earlier.service(key).zip(record.service(key)).is_none_or(|(old, new)| !old.runs_as(new))
+        });
+    }
+    Some(RecentChange { keys, from: earlier })
+}
+
 /// Describes what a service has changed since a time, and the way to undo that.
 pub fn change_of(
-    scope: RunScope<'_>,
+    state: &StateDir,
     service: &str,
     since: DateTime<Utc>,
 ) -> Option<(String, String)> {
-    let record = scope.cx.state.record(service).ok()?;
+    let record = state.record(service).ok()?;
     if record.services().next().is_none() && record.attempts.is_empty() {
         return Some((format!("{service} (taken down)"), REVERT.to_owned()));
     }
-    let recent = others::changed_since(&scope.cx.state, service, &record, since);
+    let recent = changed_since(state, service, &record, since);
     let parts = Vec::from_iter(parts_of(&record, recent.as_ref())).join(", ");
     if parts.is_empty() {
         // The site may have needed the change that has gone back.

@@ -1,0 +1,87 @@
+//! Finds the locks that a change puts before a site. Changes nothing.
+
+use serde_json::Value;
+
+use super::others::OthersInGit;
+use crate::decide::plan::ServiceKey;
+use crate::decide::sites::{Lock, Locks};
+use crate::problem::Problem;
+use crate::reconcile::run::plan::Plan;
+use crate::reconcile::run::scope::RunScope;
+use crate::reconcile::sites::named::StackSite;
+use crate::reconcile::sites::proxies::Proxies;
+use crate::stacks::model::network::gates::{Labels, Way};
+use crate::stacks::model::network::sites::labels;
+use crate::stacks::stack::Stack;
+use crate::state::record::sites::AnsweredSite;
+
+/// The compose services of one version of a service, with their definitions.
+type Version<'a> = Vec<(ServiceKey, &'a Value)>;
+
+/// The locks that the target of a `plan` adds to a site which has answered `before` it. The
+/// definitions of the release are `released`.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn added(
+    scope: RunScope<'_>,
+    plan: &Plan,
+    released: &[(ServiceKey, Value)],
+    in_git: &mut OthersInGit,
+    proxies: &Proxies,
+    (named, before): (&StackSite, &AnsweredSite),
+) -> Result<Locks, Problem> {
+    let old = Version::from_iter(released.iter().map(|(key, it)| (key.clone(), it)));
+    let new = version_of(&plan.target.effective_stacks().list);
+    let is_own = |key: &ServiceKey| old.iter().chain(&new).any(|(own, _)| own == key);
+    let foreign = proxies.servers_of(named).filter(|it| !is_own(&it.key()));
+    let foreign = Vec::from_iter(foreign.map(|it| (it.key(), it.labels.clone())));
+    let way = |version: &Version<'_>, outside: &[Labels]| {
+        let own = Vec::from_iter(version.iter().map(|(key, it)| (key.clone(), labels(it))));
+        // Another compose service may have had the site before.
+        let servers = own.iter().filter(|(key, _)| key.project == named.project).chain(&foreign);
+        let all = own.iter().chain(&foreign).map(|(_, labels)| labels).chain(outside);
+        let proxy = version.iter().filter(|(key, _)| *key == before.proxy);
+        let options = Vec::from_iter(proxy.flat_map(|(_, it)| options_of(it)));
+        Way::to(
+            &named.site,
+            &Vec::from_iter(servers.cloned()),
+            &options,
+            &Vec::from_iter(all.cloned()),
+        )
+    };
+    let mut outside = Vec::new();
+    // Only then is it worth a list of the host, and resolving the other stacks.
+    if way(&new, &[]).has_new_undefined(&way(&old, &[])) {
+        for (_, stacks) in in_git.all_stacks(scope) {
+            outside.extend(version_of(stacks).into_iter().map(|(_, it)| labels(it)));
+        }
+        let containers = scope.cx.clients.engine()?.running_containers()?.into_iter();
+        outside.extend(containers.filter(|it| !is_own(&it.key())).map(|it| it.labels));
+    }
+    let mut locks = way(&new, &outside).locks_since(&way(&old, &outside));
+    let left = proxies.addresses_of(&before.proxy);
+    let mut places = [&before.first].into_iter().chain(&before.further);
+    if !left.is_empty() && places.all(|it| it.address.is_some_and(|it| !left.contains(&it))) {
+        // The proxy has given up each address at which the site has answered.
+        locks.insert(Lock::Gate);
+    }
+    Ok(locks)
+}
+
+fn version_of(stacks: &[Stack]) -> Version<'_> {
+    let mut all = Version::new();
+    for model in stacks.iter().map(Stack::model) {
+        all.extend(model.services().map(|(name, it)| (ServiceKey::new(model.project(), name), it)));
+    }
+    all
+}
+
+/// The arguments of a compose service, and its variables in the form `NAME=value`.
+fn options_of(definition: &Value) -> Vec<String> {
+    let lines = ["entrypoint", "command"].map(|key| definition[key].as_array());
+    let arguments = lines.into_iter().flatten().flatten().filter_map(Value::as_str);
+    let variables = definition["environment"].as_object().into_iter().flatten();
+    let variables = variables.filter_map(|(name, it)| Some(format!("{name}={}", it.as_str()?)));
+    arguments.map(str::to_owned).chain(variables).collect()
+}
