@@ -282,7 +282,8 @@ fn lack_of(
             Health::Unknown => (Lack::Time, format!("the health of {name} is not known")),
             health => {
                 let lack = if health.is_bad() { Lack::Failing } else { Lack::Time };
-                (lack, format!("{} is {health}", answer.name_in(name)))
+                let words = || format!("{} is {health}", answer.name_in(name));
+                (lack, answer.dead_site.cloned().unwrap_or_else(words))
             }
         },
     })

@@ -62,6 +62,8 @@ pub(crate) struct ServiceAnswers {
     pub written_files: BTreeSet<String>,
     /// Its sites, with their last replies.
     pub sites: KnownSites,
+    /// The compose services whose site has died between changes, each with a sentence on that.
+    dead_sites: BTreeMap<ServiceKey, String>,
     observed_own_project: Option<String>,
     /// True if a run has changed it for the head.
     is_changed: bool,
@@ -96,6 +98,8 @@ pub(crate) struct ComposeAnswer<'a> {
     pub is_unseen: bool,
     /// The name of a check that has never passed, if it works apart from that.
     pub waived_check: Option<&'a str>,
+    /// What is wrong with its site, if it works apart from that.
+    pub dead_site: Option<&'a String>,
     is_in_observed_own_stack: bool,
 }
 
@@ -154,6 +158,10 @@ impl ServiceAnswers {
                     }
                 }
             }
+        }
+        for (name, site, _) in sites.losses().filter(|(_, site, _)| site.is_lost_by_itself()) {
+            let why = record.hide_secrets(&site.describe_loss(name).unwrap_or_default());
+            self.dead_sites.extend(site.servers.iter().map(|key| (key.clone(), why.clone())));
         }
         ServiceAnswers { sites, ..self }
     }
@@ -250,10 +258,9 @@ impl ServiceAnswers {
             _ => Health::Unknown,
         };
         // A site that has died by itself counts as a health check that fails.
-        let mut lost = self.sites.sites.values().filter(|site| site.is_lost_by_itself());
-        let is_silent = key.is_some_and(|key| lost.any(|site| site.servers.contains(key)));
         let runs = matches!(health, Health::Running | Health::Healthy);
-        let health = if runs && is_silent { Health::Unhealthy } else { health };
+        let dead_site = key.and_then(|key| self.dead_sites.get(key)).filter(|_| runs);
+        let health = if dead_site.is_some() { Health::Unhealthy } else { health };
         let is_missed =
             health == Health::Stopped && key.is_some_and(|it| !self.may_rest.contains(it));
         let mut stops = self.sight.iter().flat_map(|sight| &sight.stops);
@@ -275,6 +282,7 @@ impl ServiceAnswers {
             position,
             is_unseen,
             waived_check,
+            dead_site,
             is_in_observed_own_stack,
         }
     }

@@ -11,6 +11,8 @@ use crate::reconcile::sites::asking::{Asked, ask_known};
 use crate::reconcile::sites::named::{Source, StackSite};
 use crate::reconcile::sites::proxies::{Proxies, is_on_host};
 use crate::reconcile::{self, Inspection, ServiceFacts};
+use crate::state::StateDir;
+use crate::state::sites::KnownSites;
 use crate::sys::threads::overlap::side_by_side;
 
 const CHECK: &str = "sites";
@@ -27,9 +29,11 @@ pub fn check(Host { config, clients }: Host<'_>, name: &str, facts: &ServiceFact
     // The check of the engine has reported if it does not answer.
     let Ok(proxies) = Proxies::find(clients, facts.sites.iter(), []) else { return findings };
     let timeout = config.service(name).map_or(DEADLINE, |it| DEADLINE.min(it.health.timeout));
+    let known = KnownSites::of(&StateDir::at(&config.state_dir), name).unwrap_or_default();
     let replies = side_by_side(&facts.sites, |named| {
         let is_asked = proxies.endpoints_for(named, None).is_empty() || !proxies.is_at_rest(named);
-        is_asked.then(|| ask_known(&proxies, named, None, timeout))
+        is_asked
+            .then(|| ask_known(&proxies, named, known.sites.get(&named.site.to_string()), timeout))
     });
     for (named, asked) in facts.sites.iter().zip(replies) {
         let at_rest = || Ok(format!("{} is not asked while its stack does not run", named.site));

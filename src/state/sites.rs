@@ -93,7 +93,7 @@ impl KnownSites {
     }
 }
 
-/// The problem that names some `lost` sites, the changes since their last answers, and the ways back.
+/// The problem that names some `lost` sites, the changes that have touched them, and the ways back.
 /// `accept` is the command that forgets them.
 pub(crate) fn problem<'s>(
     lost: impl Iterator<Item = (&'s String, &'s KnownSite, &'s Loss)>,
@@ -108,8 +108,7 @@ pub(crate) fn problem<'s>(
     let mut message = (!parts.is_empty()).then(|| join_first(&parts, "; "))?;
     if !changes.is_empty() {
         let all = Vec::from_iter(changes.keys().map(|it| it.as_str())).join(", ");
-        let when = if is_of_change { "in that round" } else { "since then" };
-        message += &format!("; changed {when}: {all}");
+        message += &format!("; changed in that round: {all}");
     }
     let mut advice = Vec::from_iter(BTreeSet::from_iter(changes.into_values().cloned()));
     let mend =

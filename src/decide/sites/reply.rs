@@ -109,7 +109,7 @@ impl Reply {
     pub fn screen(self) -> Option<Screen> {
         match self {
             Reply::Status(401) | Reply::Redirect(_, Destination::OtherName) => Some(Screen::Login),
-            Reply::Status(403) => Some(Screen::AllowList),
+            Reply::Status(403 | 404) => Some(Screen::AllowList),
             Reply::Status(400 | 421) => Some(Screen::Refusal),
             Reply::Status(TOO_MANY_REQUESTS) => Some(Screen::RateLimit),
             Reply::WantsCertificate => Some(Screen::Certificate),

@@ -36,17 +36,15 @@ pub(crate) enum Checks {
 pub(crate) enum SiteGroup {
     /// Some are still lost, and these are all of one service, if that is named.
     Lost(Option<String>, Box<Lasting>),
-    /// None is, and one has answered.
-    Answering,
-    /// All were forgotten, or are no longer named or checked.
-    Dropped,
+    /// None is. The last one that has answered again did so at this time.
+    Over(Option<DateTime<Utc>>),
 }
 
 impl News<'_> {
     /// Takes note of the sites that were `lost_at` one time.
     pub(in crate::events) fn sites(&mut self, lost_at: DateTime<Utc>, group: &SiteGroup) {
-        let open = self.open.iter().find(|it| it.concern.sites_lost_at() == Some(lost_at));
-        match (open.map(|it| it.concern.clone()), group) {
+        let open = self.open.iter_mut().find(|it| it.concern.sites_lost_at() == Some(lost_at));
+        match (open, group) {
             (None, SiteGroup::Lost(service, found)) => {
                 self.begin(
                     Concern::of_sites(service.as_deref(), lost_at),
@@ -54,10 +52,23 @@ impl News<'_> {
                     "has lost a site",
                 );
             }
-            (Some(concern), SiteGroup::Lost(..)) => self.repeat(&concern),
-            (Some(concern), SiteGroup::Answering) => self.close(&concern, Ending::Recovered),
-            (Some(concern), SiteGroup::Dropped) => self.close(&concern, Ending::SiteDropped),
-            (None, SiteGroup::Answering | SiteGroup::Dropped) => {}
+            (None, SiteGroup::Over(_)) => {}
+            (Some(OpenProblem { concern, problem, .. }), SiteGroup::Lost(_, found)) => {
+                if problem.message != found.message {
+                    (problem.message, problem.reported_at) = (found.message.clone(), self.at.now);
+                }
+                let concern = concern.clone();
+                self.repeat(&concern);
+            }
+            // The ending is that of the sites which were lost until now.
+            (Some(open), SiteGroup::Over(answered_at)) => {
+                let has_answered = *answered_at >= Some(open.problem.reported_at);
+                let concern = open.concern.clone();
+                self.close(
+                    &concern,
+                    if has_answered { Ending::Recovered } else { Ending::SiteDropped },
+                );
+            }
         }
     }
 

@@ -23,7 +23,7 @@ use crate::reconcile::observe::health::examination::as_listed;
 use crate::reconcile::report::Report;
 use crate::reconcile::sites::are_checked;
 use crate::reconcile::sites::asking::ask_known;
-use crate::reconcile::sites::changes::{change_of, is_changing};
+use crate::reconcile::sites::changes::is_changing;
 use crate::reconcile::sites::named::{self, StackSite};
 use crate::reconcile::sites::proxies::Proxies;
 use crate::secrets::SecretScope;
@@ -239,7 +239,7 @@ impl<'a> Poll<'a> {
                         && !heard.is_rate_limited
                         && entry.is_lost_by_miss(self.now)
                     {
-                        entry.loss = Some(self.loss_of(entry));
+                        entry.loss = Some(Loss { at: self.now, ..Loss::default() });
                     }
                 }
             })?;
@@ -248,15 +248,6 @@ impl<'a> Poll<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Makes a loss, with the changes on the host since the site has last answered.
-    fn loss_of(&self, entry: &KnownSite) -> Loss {
-        let since = entry.answer.as_ref().map_or(self.now, |it| it.at);
-        let names = self.config.here().map(|it| it.name.as_str());
-        let deployed = names.filter(|name| self.state.record(name).is_ok_and(|it| it.is_release()));
-        let changes = deployed.filter_map(|name| change_of(&self.state, name, since));
-        Loss { at: self.now, commit: String::new(), changes: changes.collect() }
     }
 
     /// Publishes the groups of lost sites that this poll has heard, and those that were announced.
@@ -297,15 +288,16 @@ impl<'a> Poll<'a> {
             .filter_map(|name| self.state.record(name).ok())
             .for_each(|it| it.keep_secret());
         let lost = all.iter().flat_map(|(_, known)| known.losses()).filter(is_member);
-        let mut recoveries =
+        let recoveries =
             all.iter().flat_map(|(_, known)| known.sites.values()).filter_map(|it| it.recovery);
         match sites::problem(lost, &NextCommand::Accept.command(&owners.join(" "))) {
             Some(problem) => {
                 let only = owners.first().filter(|_| owners.len() == 1).map(|it| (*it).to_owned());
                 SiteGroup::Lost(only, Box::new(Lasting::of(&problem, Outcome::Failed)))
             }
-            None if recoveries.any(|it| it.lost_at == lost_at) => SiteGroup::Answering,
-            None => SiteGroup::Dropped,
+            None => {
+                SiteGroup::Over(recoveries.filter(|it| it.lost_at == lost_at).map(|it| it.at).max())
+            }
         }
     }
 }

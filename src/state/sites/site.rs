@@ -97,12 +97,12 @@ pub(crate) struct Touch {
 }
 
 /// The circumstances in which a site was found lost.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Loss {
     pub at: DateTime<Utc>,
     /// The commit that was being deployed; empty outside a change.
     pub commit: String,
-    /// The changes since its last answer, each with the way to take it back. Both are words.
+    /// The changes that have touched it, each with the way to take it back. Both are words.
     pub changes: BTreeMap<String, String>,
 }
 

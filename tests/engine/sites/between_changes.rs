@@ -102,6 +102,23 @@ fn an_accepted_or_damaged_loss_has_not_recovered() {
 }
 
 #[test]
+fn a_site_that_is_no_longer_watched_has_not_recovered_with_its_neighbour() {
+    let Some(host) = answering(&["blog", "shop"]) else { return };
+    ["blog", "shop"].iter().for_each(|name| host.set_broken(name, true));
+    look_after(&host, 300);
+    look_after(&host, 60);
+    host.sandbox.renew(["wait", "shop", "--timeout", "1s"]).shows(&["shop.test last answered"]);
+    host.set_broken("blog", false);
+    host.sync(0);
+    host.write("shop", &breakable("shop"), &json!({ "verify": { "watch_sites": false } }));
+    host.push();
+    host.sync(0);
+    let [ending] = &host.events("recovered")[..] else { panic!("{:#?}", host.messages()) };
+    assert_eq!(ending["title"], "no longer checks the lost site");
+    assert!(!text(ending, "/msg").contains("blog.test"), "{ending}");
+}
+
+#[test]
 fn a_paused_stopped_sleeping_or_unwatched_stack_is_not_asked() {
     let apps = ["blog", "chat", "shop", "wiki"];
     let Some(host) = answering(&apps) else { return };

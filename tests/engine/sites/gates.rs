@@ -33,7 +33,10 @@ fn an_allow_list_that_says_404_stays_and_is_not_lost() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let list =
         [("ipallowlist.sourcerange", "192.0.2.1/32"), ("ipallowlist.rejectstatuscode", "404")];
+    let wide = [("ipallowlist.sourcerange", "0.0.0.0/0"), list[1]];
+    host.keeps("shop", &with_middleware(&app("shop", 200), &wide), &soaked());
     host.keeps("shop", &with_middleware(&app("shop", 200), &list), &soaked());
+    host.sandbox.renew(["doctor"]).shows(&["(status 404), but the app behind may be unchecked"]);
     for _ in 0..2 {
         host.let_pass(300);
         host.sync(0);
@@ -97,6 +100,19 @@ fn a_site_is_held_to_each_address_unless_the_commit_takes_that_away() {
     assert!(message.contains(&format!("(status 404 at {public})")), "{message}");
     let notes = host.keeps("shop", &on("lan"), &soaked());
     assert!(notes.contains(&format!("shop.test no longer answers at {public}")), "{notes}");
+}
+
+#[test]
+fn a_site_that_moves_to_an_unpublished_entrypoint_stays_there() {
+    let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    host.keeps("proxy", &host.traefik(&["--entrypoints.lan.address=:8081"]), &Value::Null);
+    host.await_routes();
+    let private =
+        with(&app("shop", 200), &format!("/labels/{}", router("shop", "entrypoints")), "lan");
+    host.write("shop", &private, &with_wrong_labels());
+    host.push();
+    assert_eq!(report(&host.sync(2), "shop", "failed")["error"]["reason"], "site_lost");
+    host.serves("shop", 404);
 }
 
 #[test]

@@ -59,7 +59,12 @@ pub fn added(
         let containers = scope.cx.clients.engine()?.running_containers()?.into_iter();
         outside.extend(containers.filter(|it| !is_own(&it.key())).map(|it| it.labels));
     }
-    let mut locks = way(&new, &outside).locks_since(&way(&old, &outside));
+    let (new, old, mut options) = (way(&new, &outside), way(&old, &outside), Vec::new());
+    for proxy in proxies.containers_of(&before.proxy).filter(|_| new.has_other_entrypoints(&old)) {
+        let seen = scope.cx.clients.engine()?.inspect(&proxy.id)?;
+        options.extend(seen.into_iter().flat_map(|it| [it.arguments.0, it.env.0].concat()));
+    }
+    let mut locks = new.locks_since(&old, &options);
     let left = proxies.addresses_of(&before.proxy);
     let mut places = [&before.first].into_iter().chain(&before.further);
     if !left.is_empty() && places.all(|it| it.address.is_some_and(|it| !left.contains(&it))) {

@@ -67,7 +67,11 @@ impl Way {
         });
         for name in used {
             match all.iter().map(|labels| options_of(&name, labels)).find(|it| !it.is_empty()) {
-                Some(options) => way.gates.extend(lock_of(&options).map(|lock| (name, lock))),
+                Some(options) => way.gates.extend(lock_of(&options).map(|lock| match lock {
+                    // Any other range of such a list may shut renew out.
+                    Lock::Hiding => (format!("{name} {options:?}"), lock),
+                    Lock::Gate | Lock::Narrowed => (name, lock),
+                })),
                 // Another provider defines it, such as a file, and it may be anything.
                 None if name.contains('@') => drop(way.gates.insert((name, Lock::Gate))),
                 None => drop(way.undefined.insert(name)),
@@ -81,25 +85,41 @@ impl Way {
         !self.undefined.is_subset(&old.undefined)
     }
 
-    /// The locks that it has gained since the `old` way.
-    pub fn locks_since(&self, old: &Way) -> Locks {
+    /// Returns true if a router has other entrypoints than on the `old` way.
+    pub fn has_other_entrypoints(&self, old: &Way) -> bool {
+        self.entrypoints != old.entrypoints
+    }
+
+    /// The locks that it has gained since the `old` way. The `options` of the running proxy tell an
+    /// entrypoint that it has from a typo.
+    pub fn locks_since(&self, old: &Way, options: &[String]) -> Locks {
         let mut locks = Locks::from_iter(self.gates.difference(&old.gates).map(|(_, lock)| *lock));
-        let is_fewer =
-            |new: &BTreeSet<String>, old: &BTreeSet<String>| new.is_subset(old) && new != old;
-        match (self.all_entrypoints(), old.all_entrypoints()) {
-            (Some(new), old)
-                if !new.is_empty() && old.as_ref().is_none_or(|old| is_fewer(&new, old)) =>
-            {
-                locks.insert(Lock::Narrowed);
-            }
-            _ => return locks,
-        }
-        // What is left of a router's own list may be on a port at which renew does not ask.
-        let has_lost_one = |(name, new): (&String, &Option<BTreeSet<String>>)| {
-            let old = old.entrypoints.get(name).and_then(Option::as_ref);
-            new.as_ref().zip(old).is_some_and(|(new, old)| is_fewer(new, old))
+        let (now, before) = (self.all_entrypoints(), old.all_entrypoints());
+        let exists = |name: &String| {
+            let lead = format!("entrypoints.{name}.").to_ascii_lowercase().replace('_', ".");
+            before.iter().flatten().any(|it| it == name)
+                || options
+                    .iter()
+                    .any(|it| it.to_ascii_lowercase().replace('_', ".").contains(&lead))
         };
-        locks.extend(self.entrypoints.iter().any(has_lost_one).then_some(Lock::Gate));
+        let has_lost_one = |now: &Option<BTreeSet<String>>, before: &Option<BTreeSet<String>>| {
+            now.as_ref().is_some_and(|now| {
+                !now.is_empty() && before.as_ref().is_none_or(|before| !before.is_subset(now))
+            })
+        };
+        let are_real = now.iter().flatten().all(exists);
+        if has_lost_one(&now, &before) && (are_real || before.is_none()) {
+            locks.insert(Lock::Narrowed);
+            // What is left to a router may be on a port at which renew does not ask.
+            let mut kept = self
+                .entrypoints
+                .iter()
+                .filter_map(|(name, it)| Some((it, old.entrypoints.get(name)?)));
+            locks.extend(
+                (are_real && kept.any(|(now, before)| has_lost_one(now, before)))
+                    .then_some(Lock::Gate),
+            );
+        }
         locks
     }
 
@@ -175,10 +195,19 @@ mod tests {
             ("entrypoints=lan,web", "entrypoints=lan", &[Narrowed, Gate]),
             ("entrypoints=lan b.entrypoints=web", "entrypoints=lan", &[Narrowed]),
             ("", "entrypoints=lan", &[Narrowed]),
+            ("", "entrypoints=vpn", &[Narrowed, Gate]),
+            ("entrypoints=web", "entrypoints=vpn", &[Narrowed, Gate]),
+            ("entrypoints=web", "entrypoints=web,vpn", &[]),
             ("entrypoints=lan,web", "entrypoints=lan,wbe", &[]),
             ("entrypoints=lan,web", "entrypoints=lan b.entrypoints=web", &[]),
         ] {
-            assert_eq!(Vec::from_iter(way(new).locks_since(&way(old))), expected, "{old} -> {new}");
+            assert_eq!(
+                Vec::from_iter(
+                    way(new).locks_since(&way(old), &["--entryPoints.vpn.address=:81".into()])
+                ),
+                expected,
+                "{old} -> {new}"
+            );
         }
     }
 }
