@@ -86,7 +86,7 @@ fn an_acknowledged_warning_is_silent_for_its_service_and_a_refusal_stays() {
             { "name": "second", "compose_files": [files[1]], "acknowledge": second },
         ]));
     };
-    let keys = json!(["exposes_repository", "state_mounted", "unit_missing"]);
+    let keys = json!(["exposes_repository", "state_mounted", "unchecked", "unit_missing"]);
     config(keys.clone(), json!([]));
     sandbox.renew(["sync"]).expect(0);
     for command in ["validate", "plan", "doctor", "status"] {

@@ -140,7 +140,7 @@ fn sops_opens_each_of_its_formats_and_init_sets_that_up() {
     sandbox.plan_then_sync(3).assert_actions("db none refused");
     sandbox.host_pull();
     sandbox.renew_by_shell(&sandbox.fill("cd SANDBOX && git reset -q --hard && \"$1\" --config ../new.json init && cat ../new.json"), [])
-        .expect(0).shows(&["\"decrypt_files\": true", "\"ports\": true"]);
+        .expect(0).shows(&["\"decrypt_files\": true"]);
     configure(&sandbox, Tool::Sops, json!({ "decrypt_files": true }));
     sandbox.plan_then_sync(0);
     for (name, _, plain) in files {

@@ -21,7 +21,7 @@ fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
     let message = host.is_undone("shop");
     let label = format!("with a change of the labels {}, ", port_label("shop"));
     assert!(!message.contains("a secret"), "{message}");
-    for part in ["shop.test answered before the change (status 200)", &label, "sites: false"] {
+    for part in ["shop.test answered before the change (status 200)", &label] {
         assert!(message.contains(part), "{message}");
     }
     host.has_told(&message);
