@@ -99,9 +99,8 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let deployed = headline::deployed(report, record.as_ref());
     let record = record.unwrap_or_default();
     let (serving, runs_now) = runs_now.unzip();
-    let output = only_output(cx, report, &status, record.release).filter(|_| !has_worked);
     let details = RunDetails {
-        output,
+        output: only_output(cx, report, &status, record.release).filter(|_| !has_worked),
         serving,
         deed: change
             .as_ref()
