@@ -33,42 +33,39 @@ pub(crate) enum Checks {
 
 /// The state of some sites that were lost together.
 #[derive(Debug)]
-pub(crate) enum SiteGroup {
-    /// Some are still lost, and these are all of one service, if that is named.
-    Lost(Option<String>, Box<Lasting>),
-    /// None is. The last one that has answered again did so at this time.
-    Over(Option<DateTime<Utc>>),
+pub(crate) struct SiteGroup {
+    /// The problem of those that are still lost.
+    pub(crate) lost: Option<Lasting>,
+    /// The service of all those, if they have one.
+    pub(crate) service: Option<String>,
+    /// The time at which the last of the others answered again.
+    pub(crate) answered_at: Option<DateTime<Utc>>,
 }
 
 impl News<'_> {
     /// Takes note of the sites that were `lost_at` one time.
     pub(in crate::events) fn sites(&mut self, lost_at: DateTime<Utc>, group: &SiteGroup) {
         let open = self.open.iter_mut().find(|it| it.concern.sites_lost_at() == Some(lost_at));
-        match (open, group) {
-            (None, SiteGroup::Lost(service, found)) => {
-                self.begin(
-                    Concern::of_sites(service.as_deref(), lost_at),
-                    found,
-                    "has lost a site",
-                );
+        let Some(OpenProblem { concern, problem, .. }) = open else {
+            if let Some(found) = &group.lost {
+                let concern = Concern::of_sites(group.service.as_deref(), lost_at);
+                self.begin(concern, found, "has lost a site");
             }
-            (None, SiteGroup::Over(_)) => {}
-            (Some(OpenProblem { concern, problem, .. }), SiteGroup::Lost(_, found)) => {
-                if problem.message != found.message {
-                    (problem.message, problem.reported_at) = (found.message.clone(), self.at.now);
+            return;
+        };
+        let (concern, has_answered) =
+            (concern.clone(), group.answered_at >= Some(problem.reported_at));
+        match &group.lost {
+            Some(found) => {
+                problem.message.clone_from(&found.message);
+                // The ending is that of the sites which stay lost now.
+                if has_answered {
+                    problem.reported_at = self.at.now;
                 }
-                let concern = concern.clone();
                 self.repeat(&concern);
             }
-            // The ending is that of the sites which were lost until now.
-            (Some(open), SiteGroup::Over(answered_at)) => {
-                let has_answered = *answered_at >= Some(open.problem.reported_at);
-                let concern = open.concern.clone();
-                self.close(
-                    &concern,
-                    if has_answered { Ending::Recovered } else { Ending::SiteDropped },
-                );
-            }
+            None if has_answered => self.close(&concern, Ending::Recovered),
+            None => self.close(&concern, Ending::SiteDropped),
         }
     }
 

@@ -290,14 +290,11 @@ impl<'a> Poll<'a> {
         let lost = all.iter().flat_map(|(_, known)| known.losses()).filter(is_member);
         let recoveries =
             all.iter().flat_map(|(_, known)| known.sites.values()).filter_map(|it| it.recovery);
-        match sites::problem(lost, &NextCommand::Accept.command(&owners.join(" "))) {
-            Some(problem) => {
-                let only = owners.first().filter(|_| owners.len() == 1).map(|it| (*it).to_owned());
-                SiteGroup::Lost(only, Box::new(Lasting::of(&problem, Outcome::Failed)))
-            }
-            None => {
-                SiteGroup::Over(recoveries.filter(|it| it.lost_at == lost_at).map(|it| it.at).max())
-            }
+        let problem = sites::problem(lost, &NextCommand::Accept.command(&owners.join(" ")));
+        SiteGroup {
+            lost: problem.map(|it| Lasting::of(&it, Outcome::Failed)),
+            service: owners.first().filter(|_| owners.len() == 1).map(|it| (*it).to_owned()),
+            answered_at: recoveries.filter(|it| it.lost_at == lost_at).map(|it| it.at).max(),
         }
     }
 }
