@@ -21,7 +21,7 @@ defaults:
     shell: bash
 
 env:
-  RUST: 1.95.0 # fixed, since a newer clippy finds more in the same commit
+  RUST: 1.100.1 # the rust-version of Cargo.toml; fixed, since a newer clippy finds more in the same commit
 
 jobs:
   lint:
@@ -33,19 +33,6 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install "$RUST" --profile minimal --component clippy,rustfmt
       - run: RUSTUP_TOOLCHAIN=$RUST make lint CARGO_FLAGS=--locked
-
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - name: Build with the rust-version of Cargo.toml
-        run: |
-          oldest=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
-          rustup toolchain install "$oldest" --profile minimal
-          cargo "+$oldest" build --locked
 
   tests:
     name: make ${{ matrix.goal }}
