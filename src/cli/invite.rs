@@ -34,8 +34,8 @@ const TTL: Flag = Flag::with_value(
     "a duration like 15m",
     "how long the invitation is valid: 15m by default, 24h at most",
 );
-const TTL_DEFAULT: Duration = Duration::from_secs(15 * 60);
-const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+const TTL_DEFAULT: Duration = Duration::from_mins(15);
+const TTL_MAX: Duration = Duration::from_hours(24);
 
 const HELP: &str = "Usage: renew [--config PATH] invite [--ttl DURATION]
 

@@ -76,7 +76,7 @@ pub const RESERVED: &[&str] = VERBS.split_at(4).0;
 const VERB_USAGE: &str =
     "push takes releases HOST, result HOST RUN, or else the command with HOST SERVICE";
 
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
+const TIMEOUT_DEFAULT: Duration = Duration::from_mins(2);
 
 const HELP: &str = "Usage: renew push (HOST... | --all [--except HOST]...) [--commit REV]
                   [--batch N] [--include-self] [--timeout DURATION] [--json]

@@ -77,7 +77,7 @@ Example:
 ";
 
 const EXIT_TIMEOUT: u8 = 4;
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(600);
+const TIMEOUT_DEFAULT: Duration = Duration::from_mins(10);
 /// The shortest time between two polls. On a large host they take at most a fifth of the time.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// The time that the engine gets for a poll, however little of the timeout is left.

@@ -16,13 +16,13 @@ use crate::sys::disk::fs::Stamp;
 use crate::sys::threads::mutex::locked;
 
 /// The age at which a digest is dropped, because no stack seems to use its tag any more.
-const ANSWER_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
+const ANSWER_AGE_MAX: Duration = Duration::from_hours(24);
 
 /// The time for which one timeout of a registry also answers for the other runs of a round.
 const TIMEOUT_SHARED_FOR: Duration = Duration::from_secs(2);
 
 /// The longest `Retry-After` that is honoured.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 
 /// The results of fetches and registry requests that outlive a pass.
 #[derive(Debug, Default)]

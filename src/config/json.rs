@@ -201,11 +201,8 @@ fn syntax_error(source: &str, start: usize, cause: &serde_json::Error) -> Syntax
     let from = &source[start..];
     let line_starts_at: usize =
         from.split_inclusive('\n').take(cause.line().saturating_sub(1)).map(str::len).sum();
-    let mut offset = start + line_starts_at + cause.column().saturating_sub(1);
-    offset = offset.min(source.len());
-    while !source.is_char_boundary(offset) {
-        offset -= 1;
-    }
+    let offset =
+        source.floor_char_boundary(start + line_starts_at + cause.column().saturating_sub(1));
     let full = cause.to_string();
     let reason = full.rsplit_once(" at line ").map_or(full.as_str(), |(reason, _)| reason);
     let here = &source[offset..];

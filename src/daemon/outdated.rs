@@ -21,7 +21,7 @@ pub type CheckTags = fn(&Config, Stop) -> Result<(), Problem>;
 
 const NAME: &str = "outdated";
 /// The longest sleep. A clock that was set, or a host that was suspended, is noticed after it.
-const PAUSE_MAX: Duration = Duration::from_secs(600);
+const PAUSE_MAX: Duration = Duration::from_mins(10);
 
 /// Starts, restarts or stops the component as `config` says.
 pub fn follow(

@@ -237,7 +237,7 @@ mod tests {
     use crate::sys::time::clock::{SystemClock, wait_for};
     use chrono::TimeDelta;
 
-    const LONG: Duration = Duration::from_secs(120);
+    const LONG: Duration = Duration::from_mins(2);
     const SHORT: Pauses = Pauses {
         backoff: Backoff {
             free: 0,

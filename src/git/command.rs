@@ -53,7 +53,7 @@ const CHECKS: &[&str] =
 pub(super) const REF_FORMAT: &str = "GIT_DEFAULT_REF_FORMAT";
 
 /// The time for which a download may go on while data arrives.
-pub(crate) const DOWNLOAD_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const DOWNLOAD_MAX: Duration = Duration::from_hours(1);
 
 /// Findings of git-fsck(1) that do not fail a fetch. Old tools made odd but harmless commits and
 /// trees. `names.rs` checks the names in the target commit only: otherwise one bad commit, even a

@@ -206,7 +206,7 @@ impl Git<'_> {
             ["diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", first, second];
         let text = self.check(&args)?.text();
         let fields: Vec<&str> = text.split('\0').collect();
-        Ok(fields.chunks_exact(3).map(|record| (record[1].into(), record[2].into())).into_map())
+        Ok(fields.as_chunks().0.iter().map(|&[_, from, to]| (from.into(), to.into())).into_map())
     }
 
     /// Returns the symbolic links of a listing, each with its target.

@@ -24,7 +24,7 @@ use crate::sys::disk::files::Files;
 use crate::sys::disk::fs::real;
 
 /// The time limit of git, which has to cover a first clone.
-pub const GIT_DEADLINE: Duration = Duration::from_secs(600);
+pub const GIT_DEADLINE: Duration = Duration::from_mins(10);
 
 /// A configuration that has not been written yet.
 #[derive(Default, Serialize)]

@@ -28,10 +28,10 @@ pub(super) const PAUSES: &[Duration] = &[WAIT_MIN, PAUSE_MAX];
 const PAUSE_MAX: Duration = Duration::from_secs(15);
 /// The time for which a daemon tries a notice. A receiver behind a proxy is out of reach while a bad
 /// change of that proxy is judged and rolled back.
-const DAEMON_TRIES_FOR: Duration = Duration::from_secs(300);
+const DAEMON_TRIES_FOR: Duration = Duration::from_mins(5);
 /// The shortest wait for a receiver that asks for one, and the longest of all its waits together.
 const WAIT_MIN: Duration = Duration::from_secs(2);
-const WAITS_MAX: Duration = Duration::from_secs(600);
+const WAITS_MAX: Duration = Duration::from_mins(10);
 /// The number of times that a receiver can ask for a wait. They do not count as tries.
 const WAIT_COUNT_MAX: usize = 10;
 /// The time between TERM and KILL for a command.

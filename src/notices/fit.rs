@@ -90,6 +90,5 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> String {
         return text.to_owned();
     }
     let room = bytes_max.saturating_sub(ELLIPSIS.len());
-    let end = (0..=room).rfind(|end| text.is_char_boundary(*end)).unwrap_or_default();
-    format!("{}{ELLIPSIS}", &text[..end])
+    format!("{}{ELLIPSIS}", &text[..text.floor_char_boundary(room)])
 }

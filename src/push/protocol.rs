@@ -18,7 +18,7 @@ pub const DEFAULT_PORT: u16 = 8766;
 pub const BASES_MAX: usize = 8;
 
 /// The longest time for which a request waits for the end of its run.
-const WAIT_MAX: Duration = Duration::from_secs(3600);
+const WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// The headers that describe a pack.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -264,7 +264,7 @@ fn below(text: &str) -> Option<&str> {
     if rest.len() < text.len() {
         let indent = up_to(lines, |c| c != ' ');
         let block = lines.split_inclusive('\n').take_while(|line| line.starts_with(indent));
-        return Some(lines[..block.map(str::len).sum()].trim()).filter(|_| !indent.is_empty());
+        return (!indent.is_empty()).then(|| lines[..block.map(str::len).sum()].trim());
     }
     let line = up_to(lines.trim_start(), |c| c == '\n').trim_end();
     let is_word = !line.contains(' ') && !line.ends_with(':') && !begins_field(line);

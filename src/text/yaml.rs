@@ -198,7 +198,10 @@ pub(crate) fn may_be_stack(text: &str) -> bool {
     let text = text.replace(['\0', '\u{fffd}'], "");
     let code = Vec::from_iter(lines(&text).map(code_of).filter(|line| !line.is_empty()));
     // The settings of other programs have a list there, which compose refuses.
-    if code.windows(2).any(|it| it[0] == "services:" && it[1].trim_start().starts_with("- ")) {
+    if code
+        .array_windows()
+        .any(|[line, next]| *line == "services:" && next.trim_start().starts_with("- "))
+    {
         return false;
     }
     code.iter().any(|line| !line.starts_with([' ', '\t']) && line.contains("services"))

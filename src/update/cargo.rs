@@ -17,7 +17,7 @@ use crate::text::sanitize::one_line;
 
 /// The space that is reserved for sources and build products.
 pub(super) const BUILD_BYTES: u64 = 1536 << 20;
-const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
+const BUILD_TIMEOUT: Duration = Duration::from_hours(1);
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
 const MANIFEST_BYTES_MAX: u64 = 1 << 20;
 

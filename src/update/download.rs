@@ -21,7 +21,7 @@ use crate::text::sanitize::one_line;
 pub const BINARY_BYTES_MAX: u64 = 128 << 20;
 /// A signature has four short lines.
 const SIGNATURE_BYTES_MAX: u64 = 16 << 10;
-const BINARY_TIMEOUT: Duration = Duration::from_secs(600);
+const BINARY_TIMEOUT: Duration = Duration::from_mins(10);
 const SIGNATURE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which a download checks if renew is asked to stop.
 const CANCEL_CHECK: Duration = Duration::from_millis(200);

@@ -15,9 +15,9 @@ use crate::state::self_update::slots::{Slots, UpdateSearch};
 use crate::sys::disk::lock::Lock;
 
 /// The first pause after a failure, and the pause between two requests for the lease.
-const RETRY_AFTER: Duration = Duration::from_secs(120);
+const RETRY_AFTER: Duration = Duration::from_mins(2);
 /// The pause doubles up to this, or up to a longer interval.
-const BACKOFF_MAX: Duration = Duration::from_secs(3600);
+const BACKOFF_MAX: Duration = Duration::from_hours(1);
 
 /// Carries out an ordered update, or else looks for one if that is due. A failure is stored for
 /// `status` and the events.

@@ -1,6 +1,5 @@
 //! The origin of this process: the package, a slot, and the supervisor that started it.
 
-use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,7 +17,7 @@ pub const SLOT_VARIABLE: &str = "RENEW_SLOT";
 /// Holds the version and the path of the package, with a blank between them.
 const PACKAGE_VARIABLE: &str = "RENEW_PACKAGE";
 /// The time limit of a question to systemd or to another renew.
-const ASK_TIMEOUT: Duration = Duration::from_secs(120);
+const ASK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The version of this binary.
 pub fn own_version() -> Version {
@@ -53,7 +52,7 @@ impl Package {
     ///
     /// # Errors
     /// Fails if the binary is not as recorded or does not execute.
-    pub fn launch(&self, dir: &SlotDir, binary: &Installed) -> io::Result<Infallible> {
+    pub fn launch(&self, dir: &SlotDir, binary: &Installed) -> io::Result<!> {
         let own = format!("{} {}", self.version, self.path.display());
         let variables =
             [(SLOT_VARIABLE, binary.slot.name().as_ref()), (PACKAGE_VARIABLE, own.as_ref())];
@@ -64,7 +63,7 @@ impl Package {
     ///
     /// # Errors
     /// Fails if the package does not execute.
-    pub fn relaunch(&self) -> io::Result<Infallible> {
+    pub fn relaunch(&self) -> io::Result<!> {
         replace::execute(&self.path, &[(SLOT_VARIABLE, "".as_ref())])
     }
 }

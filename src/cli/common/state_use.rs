@@ -20,7 +20,7 @@ use crate::sys::time::clock::SystemClock;
 use crate::update::start::StartKind;
 
 /// The longest wait for a move, which may copy two binaries to an SD card.
-const MOVE_MAX: Duration = Duration::from_secs(120);
+const MOVE_MAX: Duration = Duration::from_mins(2);
 
 /// Keeps a state in the working tree there, until the result is dropped. Writes nothing.
 pub fn hold(file: &ConfigFile) -> Option<FolderLock> {

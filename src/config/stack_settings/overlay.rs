@@ -16,7 +16,7 @@ use crate::decide;
 use crate::decide::snapshots::Method;
 
 /// The longest time that a commit may set.
-const TIME_MAX: Duration = Duration::from_secs(3600);
+const TIME_MAX: Duration = Duration::from_hours(1);
 
 impl Service {
     /// The service with the settings of its stacks, which have passed their checks.

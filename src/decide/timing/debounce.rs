@@ -18,7 +18,7 @@ const QUIET_AFTER_FORCED_REMOVAL: Duration = Duration::from_millis(50);
 const BURST_MAX: Duration = Duration::from_secs(10);
 
 /// The time after which a fault is left to the schedule, and a count of wake-ups starts again.
-const FORGET_AFTER: Duration = Duration::from_secs(600);
+const FORGET_AFTER: Duration = Duration::from_mins(10);
 
 /// The time that a run gets to see a fault and store its back-off.
 const VERDICT_DELAY: Duration = Duration::from_secs(5);

@@ -12,7 +12,7 @@ const EXITS: u32 = 5;
 /// The time that such a rollback gets to remove the container.
 const DELAY: Duration = Duration::from_secs(5);
 /// The time without an exit that ends a row.
-const GAP: Duration = Duration::from_secs(300);
+const GAP: Duration = Duration::from_mins(5);
 /// The time before the second run. It doubles, so that a worker which exits by design costs few runs.
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 /// Further containers are left to the schedule.

@@ -349,7 +349,8 @@ impl Inspected {
         if let Some(end) = ends.get(further) {
             return Some(*end);
         }
-        let gap = ends.windows(2).map(|pair| pair[0] - pair[1]).min().unwrap_or_default();
+        let gap =
+            ends.array_windows().map(|&[later, earlier]| later - earlier).min().unwrap_or_default();
         let forgotten = i32::try_from(further + 1 - ends.len()).ok()?;
         ends.last()?.checked_sub_signed(gap.checked_mul(forgotten)?)
     }

@@ -200,10 +200,7 @@ wire!(HostConfig {
 
 wire!(
     /// `HostPort` may be a range, and is empty or 0 for any port.
-    PortBinding {
-        host_ip: String,
-        host_port: String,
-    }
+    PortBinding { host_ip: String, host_port: String }
 );
 
 wire!(RestartPolicy { name: String, maximum_retry_count: u64 });

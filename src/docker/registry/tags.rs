@@ -27,7 +27,7 @@ const PAGE_BYTES_MAX: u64 = 20 << 20;
 /// A list beyond one of these limits counts as endless. The longest known one has about 200,000 tags.
 const TAGS_MAX: usize = 2_000_000;
 const PAGES_MAX: usize = 5000;
-const LIST_TIME_MAX: Duration = Duration::from_secs(600);
+const LIST_TIME_MAX: Duration = Duration::from_mins(10);
 
 #[derive(Deserialize)]
 pub(super) struct Page<'a> {

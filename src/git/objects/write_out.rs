@@ -86,9 +86,9 @@ fn select<'l>(listing: &'l Listing, paths: &BTreeSet<String>) -> Vec<TreeEntry<'
 fn converted(attributes: &Attributes<'_>) -> Result<BTreeSet<String>, Problem> {
     let found = attributes.look_up(&[&["eol"], ATTRIBUTES].concat())?;
     let words: Vec<&str> = found.split('\0').collect();
-    let records = words.chunks_exact(3);
-    let set = records.filter(|record| !["unspecified", "unset", "lf"].contains(&record[2]));
-    Ok(set.map(|record| record[0].to_owned()).collect())
+    let records = words.as_chunks().0.iter();
+    let set = records.filter(|[_, _, value]| !["unspecified", "unset", "lf"].contains(value));
+    Ok(set.map(|&[path, ..]| path.to_owned()).collect())
 }
 
 fn write_converted(

@@ -20,7 +20,7 @@ pub(in crate::git) const WORKING_TREE_TRAILER: &str = "Renew-Snapshot: true";
 pub(crate) const WORKING_TREE_AUTHOR: &str = "renew";
 
 /// Time for one git command. Packing a whole history takes longest.
-const DEADLINE: Duration = Duration::from_secs(600);
+const DEADLINE: Duration = Duration::from_mins(10);
 
 /// The attribute that lets a file ship although it looks like a key (gitattributes(5)).
 pub const ALLOW_ATTRIBUTE: &str = "renew-push";
@@ -256,7 +256,7 @@ impl<'a> LocalRepository<'a> {
     pub fn common_bases(&self, offered: &[String]) -> Result<Vec<String>, Problem> {
         let mut job = self.job(&["cat-file", "--batch-check=%(objecttype) %(objectname)"]);
         let ids = offered.iter().filter(|id| is_id(id));
-        job.stdin = Some(ids.flat_map(|id| id.bytes().chain([b'\n'])).collect());
+        job.stdin = Some(ids.flat_map(|id| id.bytes().chain(*b"\n")).collect());
         let listed = self.text(&job)?;
         let known: Vec<String> = listed
             .lines()

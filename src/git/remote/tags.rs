@@ -10,7 +10,7 @@ use crate::sys::disk::trust;
 use crate::sys::exec::Exec;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(25);
-const CLONE_TIMEOUT: Duration = Duration::from_secs(600);
+const CLONE_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Lists the names of the tags that begin with `v`.
 ///

@@ -61,8 +61,8 @@ pub fn contents(
     let attributes = Attributes::of(git, tree, files.keys().map(OsStr::new).collect())?;
     let found = attributes.look_up(ATTRIBUTES)?;
     let words: Vec<&str> = found.split('\0').collect();
-    let filters = words.chunks_exact(3).filter(|record| record[1] == "filter");
-    let filters: BTreeMap<&str, &str> = filters.map(|record| (record[0], record[2])).into_map();
+    let filters = words.as_chunks().0.iter().filter(|[_, name, _]| *name == "filter");
+    let filters: BTreeMap<&str, &str> = filters.map(|&[path, _, value]| (path, value)).into_map();
     let (mut contents, mut hanging) = (BTreeMap::new(), Vec::new());
     for path in changed(&found) {
         let Some(entry) = files.get(path) else { continue };
@@ -137,8 +137,7 @@ pub(super) fn failing<'m>(
 pub(in crate::git) fn changed(found: &str) -> Vec<&str> {
     let words: Vec<&str> = found.split('\0').collect();
     let mut paths: Vec<&str> = Vec::new();
-    for record in words.chunks_exact(3) {
-        let [path, _, value] = record else { continue };
+    for [path, _, value] in words.as_chunks().0 {
         let set = !matches!(*value, "unspecified" | "unset" | "lfs");
         if set && paths.last() != Some(path) {
             paths.push(path);

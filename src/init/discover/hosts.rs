@@ -67,7 +67,7 @@ pub fn intended_project(tree: &Tree, service: &DraftService) -> Option<String> {
     let name = (service.compose_project_name.clone())
         .or_else(|| tree.declared_project(&service.compose_files.concat()))
         .or_else(|| dotenv::value_of(&sample(), "COMPOSE_PROJECT_NAME"))?;
-    let variable = name.strip_prefix("${").and_then(|it| it.strip_suffix('}'));
+    let variable = name.strip_circumfix("${", '}');
     let name = match variable.and_then(|it| it.split_once('-')) {
         Some((variable, default)) => tree
             .variable(service.folder(), variable.trim_end_matches(':'))

@@ -51,7 +51,7 @@ pub fn examine(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Op
     let folder = name_of(service.folder()).to_lowercase();
     let is_named = UPDATERS.iter().chain(CONSOLES).any(|tool| *tool == folder);
     let tool = updaters.first().or(consoles.first()).filter(|_| others.is_empty());
-    if let Some(tool) = Some(&folder).filter(|_| is_named).or(tool)
+    if let Some(tool) = is_named.then_some(&folder).or(tool)
         && !draft.selection.names_folder(tree, service.folder())
     {
         return Some(format!("{tool} is a deploy tool, and would work against renew"));
@@ -82,7 +82,7 @@ fn follows_git(yaml: &Yaml, service: &str, names: [&str; 2]) -> bool {
     let variables = [yaml.keys(&environment), yaml.values(&environment)].concat();
     let names_repository = |variable: &&str| {
         let words: Vec<&str> = variable.split('=').next().unwrap_or_default().split('_').collect();
-        words.windows(2).any(|pair| pair[0] == "GIT" && GIT_SETTINGS.contains(&pair[1]))
+        words.array_windows().any(|[word, next]| *word == "GIT" && GIT_SETTINGS.contains(next))
     };
     volumes.iter().chain(&sources).any(|volume| volume.contains("docker.sock"))
         && (variables.iter().any(names_repository)

@@ -19,7 +19,7 @@ use crate::sys::threads::stop::Stop;
 use crate::sys::time::clock::{Clock, SystemClock};
 
 /// The longest wait for another run of a service, and the number of such waits.
-const BUSY_PATIENCE: Duration = Duration::from_secs(600);
+const BUSY_PATIENCE: Duration = Duration::from_mins(10);
 const BUSY_WAITS: usize = 5;
 
 /// The parts of `renew sync` that a push uses.

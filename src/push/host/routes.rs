@@ -67,7 +67,7 @@ const ORDER_BYTES_MAX: u64 = 8192;
 const ORDER_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Time for a pack, which may be large and come over a slow line.
-const PACK_TIMEOUT: Duration = Duration::from_secs(1800);
+const PACK_TIMEOUT: Duration = Duration::from_mins(30);
 
 /// Passes a request to its handler.
 pub fn route(

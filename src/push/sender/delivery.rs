@@ -32,10 +32,10 @@ const ASK_PAUSE: Duration = Duration::from_millis(250);
 const PROGRESS_EVERY: Duration = Duration::from_secs(15);
 
 /// The longest time for which a run is followed.
-const RUN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+const RUN_TIMEOUT: Duration = Duration::from_hours(2);
 
 /// Time that a host gets for a plan, which has no progress.
-const PLAN_TIMEOUT: Duration = Duration::from_secs(600);
+const PLAN_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The number of times that a request is sent to a host that keeps losing it.
 const SENDS_MAX: u32 = 3;

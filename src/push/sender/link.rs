@@ -29,7 +29,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time for a whole request, and the longest silence within it.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1800);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(30);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 const HEAD_BYTES_MAX: u64 = 16 << 10;
@@ -53,7 +53,7 @@ impl HostAddress {
             }
             Some(_) | None => (text, DEFAULT_PORT),
         };
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let host = host.strip_circumfix('[', ']').unwrap_or(host);
         is_host(host).then(|| HostAddress { host: host.to_owned(), port })
     }
 }

@@ -12,7 +12,7 @@ use crate::sys::time::clock::{Clock, SystemClock};
 
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 /// An hour for a build, an hour for the trial, and some slack.
-const UPDATE_TIMEOUT: Duration = Duration::from_secs(130 * 60);
+const UPDATE_TIMEOUT: Duration = Duration::from_mins(130);
 
 /// The end of an ordered update.
 #[derive(Debug, Clone)]

@@ -22,7 +22,7 @@ use crate::sys::threads::mutex::locked;
 
 /// The time that a host gets for a question about its state, and for a remedy.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(20);
-const REMEDY_TIMEOUT: Duration = Duration::from_secs(600);
+const REMEDY_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A difference between two clocks that is worth a warning.
 const SKEW_MAX: TimeDelta = TimeDelta::minutes(5);

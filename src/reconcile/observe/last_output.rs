@@ -47,10 +47,7 @@ fn safe_lines(text: &str) -> Vec<String> {
 /// Returns at most the last `TAIL_BYTES_MAX` bytes of a text. If that cuts a line, the cut line is
 /// dropped, unless it is the only one.
 fn end_of(text: &str) -> &str {
-    let mut start = text.len().saturating_sub(TAIL_BYTES_MAX);
-    while !text.is_char_boundary(start) {
-        start += 1;
-    }
+    let start = text.ceil_char_boundary(text.len().saturating_sub(TAIL_BYTES_MAX));
     let end = &text[start..];
     if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
 }

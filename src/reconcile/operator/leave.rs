@@ -156,8 +156,7 @@ fn hand_back(
     let _secrets = SecretScope::open();
     let by_hand = ByHand::new(clients, config, &plain).inspect_err(|why| log::warn!("{why}")).ok();
     let state = StateDir::at(&config.state_dir);
-    let variable =
-        Some(Path::new(ENV_FILE_PLACEHOLDER)).filter(|_| !service.env_command.is_empty());
+    let variable = (!service.env_command.is_empty()).then_some(Path::new(ENV_FILE_PLACEHOLDER));
     let mut stacks = Vec::new();
     for (index, scope) in
         scopes(config, service, variable.or(service.env_file.as_deref())).iter().enumerate()

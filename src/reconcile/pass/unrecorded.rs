@@ -25,7 +25,7 @@ use crate::sys::disk::fs::Stamp;
 use crate::sys::threads::mutex::locked;
 
 /// A stack that does not resolve may lack a file that is not among its known inputs.
-const KEPT_FOR: Duration = Duration::from_secs(300);
+const KEPT_FOR: Duration = Duration::from_mins(5);
 
 /// Lets compose read the checked-out stacks of the services without a record, and notes their
 /// writable mounts. That is needed only if the working tree has an edit outside the known mounts.

@@ -26,7 +26,7 @@ use crate::wait::{Halt, Resumable, WaitReason};
 
 /// The time limit for copying grows with the size of the data, and allows for a disk as slow as a
 /// memory card.
-const DEADLINE_MIN: Duration = Duration::from_secs(600);
+const DEADLINE_MIN: Duration = Duration::from_mins(10);
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// The record entry for a part of a snapshot that is yet to be taken. It begins as `Unused`, so

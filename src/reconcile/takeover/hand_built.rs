@@ -54,7 +54,7 @@ pub fn note(
         if record.images.build_of(reference, &id).is_none()
             && let Some(lineage) = marked_lineage(cx.clients, reference, &id)?
         {
-            let recipe = Some(source.recipe).filter(|_| lineage == sources.lineage(reference));
+            let recipe = (lineage == sources.lineage(reference)).then_some(source.recipe);
             // A marked image that meets none of these conditions was built for another service.
             if recipe.is_some()
                 || source.builder == Builder::Operator

@@ -41,7 +41,7 @@ use crate::reconcile::observe::health::crash_loop::exits;
 use crate::sys::process::processes;
 
 /// The longest wait for one more health check of a healthy container.
-const NEXT_CHECK_MAX: Duration = Duration::from_secs(300);
+const NEXT_CHECK_MAX: Duration = Duration::from_mins(5);
 /// The number of health checks that the engine remembers.
 const PROBES_KEPT: usize = 5;
 

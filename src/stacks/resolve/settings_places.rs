@@ -25,7 +25,7 @@ pub fn find(
         // Each scalar comes with the `keys` that lead to it. `x-renew` may be one of those, or an
         // item of `labels`. A block has many scalars, and is noted only at the first.
         for Scalar { keys, value, line } in yaml.scalars() {
-            let label = Some(value).filter(|_| keys.last().is_some_and(|key| key == "labels"));
+            let label = keys.last().is_some_and(|key| key == "labels").then_some(value);
             let Some(depth) = keys.iter().chain(label).position(|key| is_renew_key(key)) else {
                 continue;
             };

@@ -189,7 +189,7 @@ impl Contained {
     /// `contained.allow`.
     pub fn refused(&self, stack: &Stack, name: &str) -> Vec<String> {
         // What was noted about the files of the new commit does not apply to a release.
-        let resolved = Some(&stack.resolved).filter(|_| !stack.kept_at_release.contains(name));
+        let resolved = (!stack.kept_at_release.contains(name)).then_some(&stack.resolved);
         let mut asked =
             self.asked(stack.model(), resolved.and_then(|it| it.reached.as_ref()), name);
         // Check the host files that compose may have read. If a container can swap a link on such a

@@ -189,6 +189,6 @@ fn rotated(dir: &Path) -> BTreeMap<u64, PathBuf> {
 /// Recognises a rotated file by its exact name, its type and its first bytes.
 fn last_seq_of(path: &Path) -> Option<u64> {
     let name = path.file_name()?.to_str()?;
-    let seq = name.strip_prefix("events-")?.strip_suffix(".jsonl")?.parse().ok()?;
+    let seq = name.strip_circumfix("events-", ".jsonl")?.parse().ok()?;
     (name == rotated_name(seq) && in_place::starts_with(path, LINE_START)).then_some(seq)
 }

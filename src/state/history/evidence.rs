@@ -76,8 +76,7 @@ fn cut(line: &str) -> String {
     if line.len() <= LINE_BYTES_MAX {
         return line.to_owned();
     }
-    let end = (0..=LINE_BYTES_MAX).rev().find(|at| line.is_char_boundary(*at)).unwrap_or(0);
-    format!("{}…", &line[..end])
+    format!("{}…", &line[..line.floor_char_boundary(LINE_BYTES_MAX)])
 }
 
 /// Drops the oldest lines until the total fits the limit. Each container keeps its last line.

@@ -22,7 +22,7 @@ pub const TRIES: u32 = 3;
 /// The least duration of a trial.
 pub const TRIAL_MIN: Duration = Duration::from_secs(60);
 /// The time after which a trial without proof has failed.
-pub const TRIAL_MAX: Duration = Duration::from_secs(3600);
+pub const TRIAL_MAX: Duration = Duration::from_hours(1);
 /// The number of refused downloads that are remembered. A hostile server can supply any number.
 const REFUSED_MAX: usize = 16;
 

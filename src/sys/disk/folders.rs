@@ -112,7 +112,7 @@ fn sum(
 ) -> io::Result<Option<u64>> {
     let mut n_entries = 0;
     let (mut bytes, mut linked, mut open) = (0, BTreeSet::new(), vec![folder.to_path_buf()]);
-    let own = Some((geteuid().as_raw(), getegid().as_raw())).filter(|_| !geteuid().is_root());
+    let own = (!geteuid().is_root()).then(|| (geteuid().as_raw(), getegid().as_raw()));
     while let Some(path) = open.pop() {
         // The writers still run, so files come and go.
         let Some(meta) = if_there(path.symlink_metadata())? else { continue };

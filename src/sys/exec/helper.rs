@@ -3,7 +3,6 @@
 //! controlling terminal, nothing of that user can type into root's shell (ioctl_tty(2), `TIOCSTI`).
 //! It reads no configuration.
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -37,7 +36,7 @@ pub fn take_over(mut args: impl Iterator<Item = OsString>) -> io::Result<()> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the second half of starting a process")]
-fn become_program(mut args: impl Iterator<Item = OsString>) -> io::Result<Infallible> {
+fn become_program(mut args: impl Iterator<Item = OsString>) -> io::Result<!> {
     let mut id = || args.next()?.to_str()?.parse::<u32>().ok();
     let (Some(uid), Some(gid), Some(program)) = (id(), id(), args.next()) else {
         return Err(io::Error::other(format!("{FLAG} is for renew itself")));

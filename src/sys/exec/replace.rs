@@ -1,6 +1,5 @@
 //! Replaces this process with another renew. The process id stays, so a supervisor notices nothing.
 
-use std::convert::Infallible;
 use std::ffi::{CString, OsStr};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -12,7 +11,7 @@ use crate::sys::env;
 ///
 /// # Errors
 /// Any failure of execve(2). Unlike `std`, this never hands an unknown format to a shell.
-pub fn execute(program: &Path, variables: &[(&str, &OsStr)]) -> io::Result<Infallible> {
+pub fn execute(program: &Path, variables: &[(&str, &OsStr)]) -> io::Result<!> {
     let mut all = env::all();
     all.retain(|(name, _)| variables.iter().all(|(new, _)| name != new));
     all.extend(variables.iter().map(|(name, value)| (name.into(), value.into())));
@@ -22,5 +21,6 @@ pub fn execute(program: &Path, variables: &[(&str, &OsStr)]) -> io::Result<Infal
     }
     let args: Result<Vec<_>, _> =
         std::env::args_os().map(|arg| CString::new(arg.as_bytes())).collect();
-    Ok(nix::unistd::execve(&CString::new(program.as_os_str().as_bytes())?, &args?, &environment)?)
+    let program = CString::new(program.as_os_str().as_bytes())?;
+    nix::unistd::execve(&program, &args?, &environment).map_err(io::Error::from)
 }

@@ -235,7 +235,7 @@ fn sockets_of(process: u32) -> io::Result<Vec<u64>> {
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => continue,
             target => target?,
         };
-        let inode = target.to_str().and_then(|it| it.strip_prefix("socket:[")?.strip_suffix(']'));
+        let inode = target.to_str().and_then(|it| it.strip_circumfix("socket:[", ']'));
         inodes.extend(inode.and_then(|inode| inode.parse::<u64>().ok()));
     }
     Ok(inodes)

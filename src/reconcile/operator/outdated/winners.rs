@@ -30,7 +30,7 @@ const REMEMBERED_FOR: TimeDelta = TimeDelta::days(180);
 /// The image for a platform may be pushed later than its tag.
 const ABSENCE_REMEMBERED_FOR: TimeDelta = TimeDelta::days(6);
 /// The longest `Retry-After` that is believed.
-const REST_MAX: Duration = Duration::from_secs(24 * 3600);
+const REST_MAX: Duration = Duration::from_hours(24);
 
 /// The requests of one check.
 pub struct Inquiry<'c> {

@@ -25,7 +25,7 @@ pub(super) const BUFFER_BYTES: usize = 16 * 1024;
 /// The interval at which a wait checks for cancellation.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// For a wait without a deadline of its own. No request of ours is without one.
-const WAIT_MAX: Duration = Duration::from_secs(3600);
+const WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// Connects to one socket, whatever the URL says.
 pub(super) struct UnixConnector {

@@ -78,7 +78,7 @@ pub fn loaded(sandbox: &Sandbox) -> Option<(u32, String)> {
     let script = "for try in 1 2 3 4 5; do [ -s /loaded ] || sleep 1; done; cat /loaded";
     let answer = sandbox.try_docker(["exec", container["Id"].as_str()?, "sh", "-c", script]);
     let settings = Vec::from_iter(answer.stdout.lines()).join(", ");
-    Some((label(&container, "edition")?.parse().ok()?, settings)).filter(|_| answer.code == 0)
+    (answer.code == 0).then_some((label(&container, "edition")?.parse().ok()?, settings))
 }
 
 /// Has the program store a setting and a row, as it does when somebody uses it.

@@ -7,13 +7,11 @@ const BREAKS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
 /// Decodes a YAML file: UTF-16 after a byte order mark, else UTF-8 (yaml.org/spec/1.1, 5.2).
 pub fn decode(bytes: &[u8]) -> String {
-    let unit = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(bytes).into_owned(),
-    };
-    let units: Vec<u16> = bytes.chunks_exact(2).map(|two| unit([two[0], two[1]])).collect();
-    String::from_utf16_lossy(&units)
+    match bytes {
+        [0xff, 0xfe, ..] => String::from_utf16le_lossy(bytes),
+        [0xfe, 0xff, ..] => String::from_utf16be_lossy(bytes),
+        _ => String::from_utf8_lossy(bytes).into_owned(),
+    }
 }
 
 /// Prevents interpolation by doubling every `$`, including those written as escapes.
