@@ -89,7 +89,7 @@ fn mangled(random: &mut Random) -> String {
 fn malformed_text_is_refused_or_has_a_next_time() {
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
     let now: DateTime<Utc> = "2024-02-29T23:59:30Z".parse().expect("a time");
-    let (mut accepted, mut refused, mut excused) = (0, 0, 0);
+    let (mut accepted, mut refused) = (0, 0);
     for case in 0..CASES {
         let seed = FIRST_SEED + case;
         let text = mangled(&mut Random::new(seed));
@@ -101,11 +101,8 @@ fn malformed_text_is_refused_or_has_a_next_time() {
                 if schedule.as_str().starts_with('@') {
                     continue;
                 }
-                match parser.parse(&text) {
-                    Ok(_) => {}
-                    // croner knows no `*` in a list.
-                    Err(_) if text.contains(",*") || text.contains("*,") => excused += 1,
-                    Err(error) => panic!("seed {seed}: {text:?} is accepted, croner says {error}"),
+                if let Err(error) = parser.parse(&text) {
+                    panic!("seed {seed}: {text:?} is accepted, croner says {error}");
                 }
             }
             Err(error) => {
@@ -116,6 +113,6 @@ fn malformed_text_is_refused_or_has_a_next_time() {
             }
         }
     }
-    println!("{accepted} accepted, {refused} refused, {excused} with a list that croner refuses");
+    println!("{accepted} accepted, {refused} refused");
     assert!(accepted > 1_000 && refused > 20_000, "{accepted} accepted, {refused} refused");
 }

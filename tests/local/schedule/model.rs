@@ -14,7 +14,7 @@ pub const WEEKDAYS: [&str; 8] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"
 pub enum Star {
     /// Vixie and cronie: when it begins with `*`.
     Leading,
-    /// croner: when it is `*` and nothing else.
+    /// croner: when its first entry is `*` and nothing else.
     Bare,
 }
 
@@ -68,7 +68,7 @@ impl Expression {
     fn is_star(&self, place: usize, star: Star) -> bool {
         match star {
             Star::Leading => self.fields[place].text.starts_with('*'),
-            Star::Bare => self.fields[place].text == "*",
+            Star::Bare => self.fields[place].text.split(',').next() == Some("*"),
         }
     }
 

@@ -75,7 +75,7 @@ fn random_expressions_agree_with_a_day_by_day_reading() {
 fn random_expressions_agree_with_croner_but_for_known_differences() {
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
     let (mut same, mut unexplained) = (0, Vec::new());
-    let (mut star_rule, mut star_in_list, mut sunday_to_sunday) = (0, 0, 0);
+    let (mut star_rule, mut sunday_to_sunday) = (0, 0);
     for case in 0..CASES {
         let seed = FIRST_SEED + CASES + case;
         let random = &mut Random::new(seed);
@@ -91,7 +91,6 @@ fn random_expressions_agree_with_croner_but_for_known_differences() {
         }
         let bare = expression.next_minutes(after, FIRES, Star::Bare);
         match known_difference(&expression) {
-            Some(Difference::StarInList) if theirs.is_err() => star_in_list += 1,
             Some(Difference::SundayToSunday)
                 if theirs.as_deref() == Ok(&as_whole_week(&expression, after)[..]) =>
             {
@@ -102,8 +101,8 @@ fn random_expressions_agree_with_croner_but_for_known_differences() {
         }
     }
     println!(
-        "{same} the same; different by the star rule {star_rule}, by a star in a list \
-         {star_in_list}, by a range from Sunday to Sunday {sunday_to_sunday}"
+        "{same} the same; different by the star rule {star_rule}, by a range from Sunday to Sunday \
+         {sunday_to_sunday}"
     );
     let count = unexplained.len();
     unexplained.truncate(20);
@@ -116,9 +115,7 @@ fn random_expressions_agree_with_croner_but_for_known_differences() {
 enum Difference {
     /// To croner only a bare `*` leaves a day field unrestricted.
     StarRule,
-    /// croner refuses `*` as an entry of a list, cronie takes it.
-    StarInList,
-    /// `sun-sun` and `0-sun` are the whole week to croner and one day to cronie.
+    /// `0-sun` is the whole week to croner and one day to cronie.
     SundayToSunday,
 }
 
@@ -128,7 +125,7 @@ fn as_whole_week(expression: &Expression, after: i64) -> Vec<i64> {
     let weekday = &mut read.fields[4];
     for item in weekday.text.to_ascii_lowercase().split(',') {
         let (range, step) = item.split_once('/').unwrap_or((item, "1"));
-        if range == "sun-sun" || range == "0-sun" {
+        if range == "0-sun" {
             weekday.numbers.extend((0..=7).step_by(step.parse().expect("a number")));
         }
     }
@@ -136,13 +133,9 @@ fn as_whole_week(expression: &Expression, after: i64) -> Vec<i64> {
 }
 
 fn known_difference(expression: &Expression) -> Option<Difference> {
-    let texts = || expression.fields.iter().map(|field| field.text.as_str());
-    if texts().any(|text| text.contains(',') && text.split(',').any(|item| item == "*")) {
-        return Some(Difference::StarInList);
-    }
     let [_, _, date, _, weekday] = &expression.fields;
     let lower = weekday.text.to_ascii_lowercase();
-    if lower.split([',', '/']).any(|range| range == "sun-sun" || range == "0-sun") {
+    if lower.split([',', '/']).any(|range| range == "0-sun") {
         return Some(Difference::SundayToSunday);
     }
     let both = date.text != "*" && weekday.text != "*";
