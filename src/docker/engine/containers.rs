@@ -20,7 +20,7 @@ use serde_json::json;
 
 use super::client::Engine;
 use super::error::EngineError;
-use super::types::{Container, ContainerId, HealthStatus, ImageId, Inspected, State};
+use super::types::{Container, ContainerId, HealthStatus, Inspected, State};
 use super::wire;
 use crate::problem::foreign::engine::{StatusText, as_healthy, as_starting};
 use crate::sys::container::{self, HELPER};
@@ -38,6 +38,11 @@ impl Container {
     /// Returns false for a container of `compose run` or of a hook.
     pub(crate) fn is_of_a_service(&self) -> bool {
         is_of_a_service(&self.labels)
+    }
+
+    /// Returns false for a container of `compose run`, a marked hook, and the helper that updates renew.
+    pub(crate) fn is_lasting(&self) -> bool {
+        !is_one_off(&self.labels) && [HOOK, HELPER].iter().all(|it| !self.labels.contains_key(*it))
     }
 }
 
@@ -81,14 +86,11 @@ impl Engine {
         self.list(PROJECT, is_of_a_service)
     }
 
-    /// All containers of the host, running or not, without those of `compose run` and of lifecycle
-    /// hooks, and without the helper that updates renew's container.
+    /// All containers of the host that [last](Container::is_lasting), running or not.
     pub(crate) fn lasting_containers(&self) -> Result<Vec<Container>, EngineError> {
         let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
-        let is_marked =
-            |one: &wire::Listed| [HOOK, HELPER].iter().any(|it| one.labels.contains_key(*it));
-        let lasting = listed.into_iter().filter(|one| !is_one_off(&one.labels) && !is_marked(one));
-        self.without_false_alarms(lasting.map(Container::from).collect())
+        let lasting = listed.into_iter().map(Container::from).filter(Container::is_lasting);
+        self.without_false_alarms(lasting.collect())
     }
 
     /// All containers of the host, of any kind, running or not.
@@ -104,13 +106,25 @@ impl Engine {
         self.completed(containers)
     }
 
-    /// The images that containers of any kind were made from, running or not.
-    ///
-    /// # Errors
-    /// See [`EngineError`].
-    pub fn images_in_use(&self) -> Result<BTreeSet<ImageId>, EngineError> {
-        let listed: Vec<wire::Listed> = self.read("/containers/json?all=1")?;
-        Ok(listed.into_iter().map(|container| ImageId(container.image_id)).collect())
+    /// The containers of any kind, running or not, that were made from one of these images, and perhaps others.
+    pub(crate) fn made_from(
+        &self,
+        images: &BTreeSet<String>,
+    ) -> Result<Vec<Container>, EngineError> {
+        self.with_any("ancestor", images)
+    }
+
+    /// The containers of any kind, running or not, in one of these networks, and perhaps others.
+    pub(crate) fn in_networks(
+        &self,
+        names: &BTreeSet<String>,
+    ) -> Result<Vec<Container>, EngineError> {
+        self.completed(self.with_any("network", names)?)
+    }
+
+    /// The containers of any kind, running or not, of a compose project.
+    pub(crate) fn all_of(&self, project: &str) -> Result<Vec<Container>, EngineError> {
+        self.list(&format!("{PROJECT}={project}"), |_| true)
     }
 
     /// All running containers of the host, of compose projects or not, with their ports.
@@ -160,10 +174,19 @@ impl Engine {
         &self,
         sources: &BTreeSet<String>,
     ) -> Result<Vec<Container>, EngineError> {
-        if sources.is_empty() {
+        self.with_any("volume", sources)
+    }
+
+    /// The containers that pass a `filter` with one of these `values`, or all if the engine lacks it.
+    fn with_any(
+        &self,
+        filter: &str,
+        values: &BTreeSet<String>,
+    ) -> Result<Vec<Container>, EngineError> {
+        if values.is_empty() {
             return Ok(Vec::new());
         }
-        let filters = escape(&json!({ "volume": sources }).to_string());
+        let filters = escape(&json!({ filter: values }).to_string());
         match self.read::<Vec<wire::Listed>>(&format!("/containers/json?all=1&filters={filters}")) {
             Err(EngineError::Refused { .. }) => self.every_container(),
             listed => Ok(listed?.into_iter().map(Container::from).collect()),

@@ -51,7 +51,7 @@ pub use types::{
 pub(crate) use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;
 pub(crate) use view::ViewRules;
-pub(crate) use visits::{Visit, visits};
+pub(crate) use visits::{Visit, starts};
 
 #[cfg(test)]
 mod tests;

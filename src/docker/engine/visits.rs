@@ -23,15 +23,22 @@ pub(crate) struct Visit {
     at: DateTime<Utc>,
 }
 
-/// Lists the visits that began between two instants.
+/// The starts of containers between two instants.
+pub(crate) struct Starts {
+    pub visits: Vec<Visit>,
+    /// The compose project of each start, or an empty name. A start in the network of another container has no visit.
+    pub projects: Vec<(DateTime<Utc>, String)>,
+}
+
+/// Lists the starts between two instants.
 ///
 /// # Errors
 /// See [`EngineError`].
-pub(crate) fn visits(
+pub(crate) fn starts(
     engine: &Engine,
     since: DateTime<Utc>,
     until: DateTime<Utc>,
-) -> Result<Vec<Visit>, EngineError> {
+) -> Result<Starts, EngineError> {
     let filters =
         serde_json::json!({"type": ["container", "network"], "event": ["start", "connect"]});
     let body = fetch(engine, &filtered_path(&filters, since.min(until), until))?;
@@ -49,5 +56,9 @@ pub(crate) fn visits(
             at: DateTime::from_timestamp_nanos(connect.time_nano),
         })
     });
-    Ok(all.collect())
+    let projects = starts.iter().map(|start| {
+        let project = start.actor.attributes.get(PROJECT).cloned().unwrap_or_default();
+        (DateTime::from_timestamp_nanos(start.time_nano), project)
+    });
+    Ok(Starts { visits: all.collect(), projects: projects.collect() })
 }

@@ -122,7 +122,11 @@ struct Needed {
 }
 
 impl Needed {
-    fn collect(cx: &Context<'_>, service: &Service) -> Result<Needed, Problem> {
+    fn collect(
+        cx: &Context<'_>,
+        service: &Service,
+        among: &BTreeSet<String>,
+    ) -> Result<Needed, Problem> {
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
         for other in cx.config.services.iter().filter(|other| other.name != service.name) {
             let record = cx.state.record(other.name.as_str())?;
@@ -133,7 +137,13 @@ impl Needed {
             ids.extend(waiting.map(|pulled| pulled.id.clone()));
             names.extend(record.image_pairs().filter_map(|(name, _)| listed(name)));
         }
-        Ok(Needed { in_use: cx.clients.engine()?.images_in_use()?, ids, names })
+        let engine = cx.clients.engine()?;
+        // Podman compares the filter with the names of images too, and wants ids in another form.
+        let users = match cx.clients.info() {
+            Some(info) if !info.is_podman => engine.made_from(among)?,
+            _ => engine.every_container()?,
+        };
+        Ok(Needed { in_use: users.into_iter().map(|it| it.image_id).collect(), ids, names })
     }
 
     /// Returns true if an image may be removed: nobody needs it, and all its tags are renew's.
@@ -162,7 +172,7 @@ fn remove_all(
     images: &Images,
     superseded: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Problem> {
-    let needed = Needed::collect(cx, service)?;
+    let needed = Needed::collect(cx, service, &superseded)?;
     let engine = cx.clients.engine()?;
     let mut gone = BTreeSet::new();
     for id in superseded {

@@ -14,6 +14,7 @@ use super::obstacles::{LEAVE_OUT, Obstacles, Probe, check_users, denied};
 use super::quota::Quota;
 use super::users::Users;
 use super::{candidates, impossible, places, why_impossible};
+use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::needs::Keys;
 use crate::decide::plan::{Desired, ServiceKey};
@@ -113,6 +114,17 @@ pub fn are_all_empty(listed: &Listed) -> bool {
 
 fn is_empty(folder: &Path) -> bool {
     Files::OWN.list(folder).is_ok_and(|entries| entries.is_empty())
+}
+
+/// Lists the containers that mount the `listed` data, and perhaps others.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub(super) fn likely_users(
+    clients: &Clients<'_>,
+    listed: &Listed,
+) -> Result<Vec<Container>, Problem> {
+    Users::likely(clients, listed.iter().map(|(folder, it)| (folder.as_path(), &it.data)))
 }
 
 /// The service whose data is scanned.
@@ -226,7 +238,10 @@ impl DataScanner<'_> {
         stoppable: &Keys,
     ) -> Result<DataScan, Problem> {
         let (mut scan, mut optional) = (DataScan::default(), Vec::new());
-        let host = self.cx.clients.engine()?.whole_host()?;
+        let host = match self.method {
+            Method::Stopped => self.cx.clients.engine()?.whole_host()?,
+            Method::Live => likely_users(self.cx.clients, listed)?,
+        };
         // Measure everything. Data that a list names is required, and the rest is optional.
         for (folder, wanted) in listed {
             match (self.measure(wanted, &host, stoppable), &wanted.origin) {

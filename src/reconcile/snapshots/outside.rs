@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::candidates::caches;
-use super::data_scan::Listed;
+use super::data_scan::{Listed, likely_users};
 use super::members::Members;
 use super::users::Users;
 use crate::decide::needs::Keys;
@@ -20,15 +20,15 @@ use crate::decide::snapshots::writers::OutsideTie;
 use crate::decide::snapshots::{DataGroup, DataTies, Method, databases};
 use crate::docker::engine::{Container, State};
 use crate::problem::Problem;
+use crate::reconcile::context::Context;
 use crate::reconcile::observe::listeners::without_var;
 use crate::reconcile::observe::orphans::is_stopped_orphan;
 use crate::stacks::model::storage::data::written_by;
-use crate::state::StateDir;
 use crate::sys::disk::fs::real;
 
 /// The surroundings of one group.
 pub struct Outside<'a> {
-    pub state: &'a StateDir,
+    pub cx: &'a Context<'a>,
     pub all_members: &'a Members<'a>,
     pub listed: &'a Listed,
     pub ties: &'a DataTies,
@@ -43,18 +43,12 @@ impl Outside<'_> {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn tie(&self) -> Result<Option<OutsideTie>, Problem> {
-        let Members { engine, keys, .. } = self.all_members;
-        // Collect the containers that are not of this service. An orphan that renew has stopped,
-        // because its compose service left git, does not count.
-        let mut others = engine.lasting_containers()?;
-        others.retain(|it| !keys.contains(&it.key()) && !it.is_renew());
-        others.retain(|it| !is_stopped_orphan(self.state, it));
-        // An exited container in a project of this service is a leftover of an inactive profile or
-        // an earlier commit, and not another service.
-        others.retain(|it| {
-            it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
+        let Members { engine, observation, .. } = self.all_members;
+        // The first kind of tie: another service mounts data of the group.
+        let others = self.others(match self.method {
+            Method::Stopped => engine.every_container()?,
+            Method::Live => likely_users(self.cx.clients, self.listed)?,
         });
-        // The first kind of tie: one of them mounts data of the group.
         for (place, wanted) in self.listed.iter().filter(|(it, _)| self.group.places.contains(*it))
         {
             if let Some(other) = Users::mounting(engine, others.clone(), &[place])?.pop() {
@@ -69,6 +63,9 @@ impl Outside<'_> {
         // (`needs`) is searched too.
         let callers: Keys =
             self.group.members.iter().flat_map(|key| self.ties.needs(key)).collect();
+        let networks = callers.iter().flat_map(|key| observation.containers_of(key));
+        let networks = networks.flat_map(|it| &it.networks).map(|it| it.name.clone());
+        let others = self.others(engine.in_networks(&networks.collect())?);
         for key in callers {
             let database_names = self.databases_beside(&key, &others)?;
             for (variable, value) in self.variables(&key)? {
@@ -83,6 +80,20 @@ impl Outside<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Selects the containers that are not of this service.
+    fn others(&self, mut all: Vec<Container>) -> Vec<Container> {
+        let keys = &self.all_members.keys;
+        all.retain(|it| it.is_lasting() && !keys.contains(&it.key()) && !it.is_renew());
+        // An orphan that renew has stopped, because its compose service left git, does not count.
+        all.retain(|it| !is_stopped_orphan(&self.cx.state, it));
+        // An exited container in a project of this service is a leftover of an inactive profile or
+        // an earlier commit, and not another service.
+        all.retain(|it| {
+            it.state != State::Exited || keys.iter().all(|key| key.project != it.project)
+        });
+        all
     }
 
     /// The variables of the declared and the running version of a compose service. The containers

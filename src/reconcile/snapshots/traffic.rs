@@ -21,7 +21,7 @@ use chrono::{DateTime, Utc};
 use crate::clients::Clients;
 use crate::decide::needs::Keys;
 use crate::decide::snapshots::writers::Contact;
-use crate::docker::engine::{Container, ContainerId, Inspected, Visit, visits};
+use crate::docker::engine::{Container, ContainerId, Engine, Inspected, State, Visit, starts};
 use crate::problem::Problem;
 use crate::sys::net::ports::inside::listening;
 use crate::sys::net::ports::{InnerPorts, Protocol, peers};
@@ -43,6 +43,8 @@ pub struct Traffic {
     watched: Keys,
     /// The monotonic time of the last poll.
     polled_at: Option<Duration>,
+    /// The time before which the neighbours were last listed.
+    listed_at: Option<DateTime<Utc>>,
     /// The containers of the host that were seen running. Some may be gone again.
     pub running: BTreeMap<ContainerId, Container>,
     /// All addresses that each of them was seen to have.
@@ -54,6 +56,16 @@ pub struct Traffic {
     tables: BTreeMap<ContainerId, Table>,
     /// For each old version that has run on after the snapshot, the packets that it had sent before.
     packets_sent: BTreeMap<ContainerId, u64>,
+}
+
+/// The containers that a poll lists.
+#[derive(Clone, Copy)]
+enum Reach {
+    /// Those that can have talked to a watched one, so that a good change costs the same on any host. The start
+    /// of a stranger, which may join the network of a watched container, widens it to the host.
+    Nearby,
+    /// All that run.
+    Host,
 }
 
 /// The peers of one container.
@@ -81,6 +93,7 @@ impl Traffic {
     /// Watches these compose services too.
     pub fn watch(&mut self, keys: Keys) {
         self.watched.extend(keys);
+        self.listed_at = None;
     }
 
     /// Notes how many packets a container has sent by the snapshot.
@@ -104,7 +117,7 @@ impl Traffic {
         let is_due = self.polled_at.is_none_or(|at| clients.clock.monotonic() - at >= INTERVAL);
         if is_due
             && !self.watched.is_empty()
-            && let Err(problem) = self.poll(clients)
+            && let Err(problem) = self.poll_within(clients, Reach::Nearby)
         {
             log::debug!("cannot see who talks to the data: {problem}");
         }
@@ -115,9 +128,22 @@ impl Traffic {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn poll(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+        self.poll_within(clients, Reach::Host)
+    }
+
+    fn poll_within(&mut self, clients: &Clients<'_>, reach: Reach) -> Result<(), Problem> {
         self.polled_at = Some(clients.clock.monotonic());
-        let engine = clients.engine()?;
-        for mut container in engine.running_containers()? {
+        let (engine, now) = (clients.engine()?, clients.clock.now());
+        let started = starts(engine, self.since, now)?;
+        let has_new_stranger = started.projects.iter().any(|(at, project)| {
+            Some(*at) >= self.listed_at && self.watched.iter().all(|it| it.project != *project)
+        });
+        let listed = match reach {
+            Reach::Nearby if !has_new_stranger => self.nearby(engine)?,
+            Reach::Nearby | Reach::Host => engine.running_containers()?,
+        };
+        self.listed_at = Some(now);
+        for mut container in listed {
             if self.watched.contains(&container.key())
                 && let Some(seen) = engine.inspect(&container.id)?
             {
@@ -127,8 +153,26 @@ impl Traffic {
             self.addresses.entry(container.id.clone()).or_default().extend(container.addresses());
             self.running.insert(container.id.clone(), container);
         }
-        self.visits.extend(visits(engine, self.since, clients.clock.now())?);
+        self.visits.extend(starts(engine, self.since, clients.clock.now())?.visits);
         Ok(())
+    }
+
+    /// The running containers of the watched projects, and at the first poll all that share a network with
+    /// them or with the host. Those keep their addresses until they start again.
+    fn nearby(&self, engine: &Engine) -> Result<Vec<Container>, Problem> {
+        let mut found = Vec::new();
+        for project in BTreeSet::from_iter(self.watched.iter().map(|it| &it.project)) {
+            found.extend(engine.all_of(project)?);
+        }
+        if self.listed_at.is_none() {
+            let networks = found.iter().flat_map(|it| &it.networks).map(|it| it.name.as_str());
+            let networks = networks.filter(|it| *it != "none").chain(["host"]).map(str::to_owned);
+            let mut neighbours = engine.in_networks(&networks.collect())?;
+            neighbours.retain(|it| found.iter().all(|own| own.id != it.id));
+            found.extend(neighbours);
+        }
+        found.retain(|it| matches!(it.state, State::Running | State::Paused | State::Restarting));
+        Ok(found)
     }
 
     /// Adds the present peers of a container to its table, and notes if some may have been missed.

@@ -6,9 +6,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::clients::Clients;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::{Container, ContainerMount, Engine, State};
 use crate::problem::Problem;
+use crate::stacks::model::storage::data::Data;
 use crate::sys::disk::fs::real;
 
 /// The containers that mount some data.
@@ -60,6 +62,51 @@ impl Users {
             }
         }
         Ok(users)
+    }
+
+    /// Lists the containers that mount some `data`, each with its folder, without a list of the whole host.
+    ///
+    /// The engine finds a volume by its name, and a folder only as it is written. So it is asked for each
+    /// folder above too, and for the paths by which the round's poll has seen the data mounted. That misses
+    /// only a container without compose, or younger than the poll, that mounts a part of the data or takes
+    /// a link to it. It is good enough for a live snapshot: a restore asks all containers.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn likely<'d>(
+        clients: &Clients<'_>,
+        data: impl Iterator<Item = (&'d Path, &'d Data)>,
+    ) -> Result<Vec<Container>, Problem> {
+        let engine = clients.engine()?;
+        let (mut sources, mut of_host) = (BTreeSet::new(), Vec::new());
+        for (folder, data) in data {
+            sources.extend(folder.ancestors().map(|it| it.to_string_lossy().into_owned()));
+            match data {
+                Data::Volume(name) => {
+                    sources.insert(name.clone());
+                    of_host.extend(engine.bound_path(name)?.map(|_| folder));
+                }
+                Data::Path(_) => of_host.push(folder),
+            }
+        }
+        if clients.info().is_none_or(|it| it.is_podman) {
+            return Ok(engine.whole_host()?);
+        }
+        if !of_host.is_empty() {
+            let Some(poll) = clients.round.earlier_poll(clients.clock) else {
+                return Ok(engine.whole_host()?);
+            };
+            let overlaps = |source: &Path| {
+                let source = real(source);
+                of_host.iter().any(|it| it.starts_with(&source) || source.starts_with(it))
+            };
+            let mounts = poll.all_containers(engine)?.iter().flat_map(|it| &it.mounts);
+            let binds = mounts.filter(|it| it.kind == "bind" && overlaps(Path::new(&it.source)));
+            sources.extend(binds.map(|it| it.source.clone()));
+            let bound = engine.bound_paths()?.into_iter().filter(|(_, device)| overlaps(device));
+            sources.extend(bound.map(|(volume, _)| volume));
+        }
+        Ok(engine.mounting(&sources)?)
     }
 
     /// Returns true if a container can write in one of `places`.

@@ -1,6 +1,6 @@
 //! A change of an app with a site asks the engine for no list of the whole host.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::host::{Host, app, with};
 use crate::support::{Front, Turn};
@@ -8,6 +8,20 @@ use crate::support::{Front, Turn};
 #[test]
 fn a_good_change_and_a_settled_probation_list_only_their_own_containers() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    assert_lists_no_host(&host, &app("shop", 200));
+}
+
+#[test]
+fn so_do_a_live_snapshot_and_the_removal_of_an_old_image() {
+    let Some(host) = Host::with_traefik(&["shop"]) else { return };
+    let with_data = with(&app("shop", 200), "/volumes", json!(["/data"]));
+    host.keeps("shop", &with_data, &json!({}));
+    host.sandbox.docker(["exec", &host.id("shop"), "sh", "-c", "echo row >/data/db"]);
+    assert_lists_no_host(&host, &with_data);
+    host.sandbox.renew(["status", "shop"]).shows(&["snapshot"]);
+}
+
+fn assert_lists_no_host(host: &Host, app: &Value) {
     host.sandbox.publish_program(crate::support::Program::Web, &["web:2"]);
     let socket = host.sandbox.root().join("engine.sock");
     let engine = Front::unix(&socket, host.sandbox.engine_socket().as_ref(), |_, _| Turn::Pass);
@@ -16,7 +30,7 @@ fn a_good_change_and_a_settled_probation_list_only_their_own_containers() {
     });
     host.keeps(
         "shop",
-        &with(&app("shop", 200), "/image", "IMAGES/web:2"),
+        &with(app, "/image", "IMAGES/web:2"),
         &json!({ "verify": { "ports": true } }),
     );
     host.sandbox.renew(["sync", "shop"]).expect(0);

@@ -167,8 +167,7 @@ fn written_by_failed(
         names.extend(wanted.map(|it| name_of(&it.data, &it.declaring)));
     }
     let group = &DataGroup { members: failed, ..DataGroup::default() };
-    let outside =
-        Outside { state: &scope.cx.state, all_members, listed: &listed, ties, group, method };
+    let outside = Outside { cx: scope.cx, all_members, listed: &listed, ties, group, method };
     if names.is_empty()
         && let Some(OutsideTie::Database { variable, .. }) = outside.tie()?
     {

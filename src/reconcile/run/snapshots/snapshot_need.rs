@@ -237,7 +237,7 @@ pub fn outside_tie(
     // all data of its members.
     let group = &ties.group_of(&group.members);
     let all_members = &plan.members(scope)?;
-    Outside { state: &scope.cx.state, all_members, listed, ties, group, method }.tie()
+    Outside { cx: scope.cx, all_members, listed, ties, group, method }.tie()
 }
 
 impl SnapshotPlan {

@@ -386,7 +386,10 @@ pub fn notes(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -> Result<Vec<
         return Ok(notes);
     }
     // A rollback may have replaced them once more.
-    let containers = scope.cx.clients.engine()?.all_compose_containers()?;
+    let mut containers = Vec::new();
+    for project in BTreeSet::from_iter(plan.observation.containers.iter().map(|it| &it.project)) {
+        containers.extend(scope.cx.clients.engine()?.containers_with_outgoing(project)?);
+    }
     for key in replaced {
         let has_moved = has_lost_address(applied, key, &containers) == Some(true);
         let dependents = running_dependents(plan, applied, key, &containers);
