@@ -12,6 +12,7 @@ use crate::decide::plan::{Action, ServiceKey, Step};
 use crate::docker::engine::{Container, ContainerId, State};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
+use crate::stacks::model::storage::data::{Data, is_anonymous};
 use crate::stacks::stack::{Stack, declared};
 use crate::state::record::succession::Successor;
 
@@ -29,8 +30,10 @@ impl PredictedRun {
     pub fn gives_up(&self, container: &Container, claim: &Claim) -> bool {
         let own = container.key();
         let keeps = || {
-            declared(&self.effective_stacks, &own)
-                .is_some_and(|(s, value)| keeps(s.model(), value, claim))
+            // Compose passes an anonymous volume on to the next container.
+            matches!(claim, Claim::Data(Data::Volume(name)) if is_anonymous(name))
+                || declared(&self.effective_stacks, &own)
+                    .is_some_and(|(s, value)| keeps(s.model(), value, claim))
         };
         self.actions.iter().any(|action| match action.step {
             Step::Recreate => action.key() == own && !keeps(),

@@ -38,7 +38,11 @@ impl History {
     fn open(seed: u64) -> Option<History> {
         let host = Host::with_traefik(&["shop"])?;
         let names = ["proxy", "shop", "vpn", "guest"];
-        host.sandbox.amend_config(|config| config["services"] = Host::services(&names));
+        host.sandbox.amend_config(|config| {
+            config["services"] = Host::services(&names);
+            // A released binary, which `RENEW=PATH` tries, asks no site without it.
+            config["defaults"]["verify"]["sites"] = json!(true);
+        });
         let mut guest = with(&plain_app(200), "/network_mode", "container:SANDBOX-vpn");
         guest.as_object_mut().expect("keys").retain(|key, _| key != "networks" && key != "dns");
         host.write("guest", &guest, &Value::Null);
