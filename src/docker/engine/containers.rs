@@ -122,6 +122,11 @@ impl Engine {
         self.completed(self.with_any("network", names)?)
     }
 
+    /// Those of these containers that still exist, and perhaps others.
+    pub(crate) fn with_ids(&self, ids: &BTreeSet<String>) -> Result<Vec<Container>, EngineError> {
+        self.completed(self.with_any("id", ids)?)
+    }
+
     /// The containers of any kind, running or not, of a compose project.
     pub(crate) fn all_of(&self, project: &str) -> Result<Vec<Container>, EngineError> {
         self.list(&format!("{PROJECT}={project}"), |_| true)

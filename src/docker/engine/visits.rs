@@ -26,8 +26,8 @@ pub(crate) struct Visit {
 /// The starts of containers between two instants.
 pub(crate) struct Starts {
     pub visits: Vec<Visit>,
-    /// The compose project of each start, or an empty name. A start in the network of another container has no visit.
-    pub projects: Vec<(DateTime<Utc>, String)>,
+    /// All starts. One in the network of another container has no visit.
+    pub containers: Vec<(DateTime<Utc>, ContainerId)>,
 }
 
 /// Lists the starts between two instants.
@@ -56,9 +56,8 @@ pub(crate) fn starts(
             at: DateTime::from_timestamp_nanos(connect.time_nano),
         })
     });
-    let projects = starts.iter().map(|start| {
-        let project = start.actor.attributes.get(PROJECT).cloned().unwrap_or_default();
-        (DateTime::from_timestamp_nanos(start.time_nano), project)
+    let containers = starts.iter().map(|start| {
+        (DateTime::from_timestamp_nanos(start.time_nano), ContainerId(start.actor.id.clone()))
     });
-    Ok(Starts { visits: all.collect(), projects: projects.collect() })
+    Ok(Starts { visits: all.collect(), containers: containers.collect() })
 }

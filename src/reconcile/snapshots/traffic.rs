@@ -61,8 +61,7 @@ pub struct Traffic {
 /// The containers that a poll lists.
 #[derive(Clone, Copy)]
 enum Reach {
-    /// Those that can have talked to a watched one, so that a good change costs the same on any host. The start
-    /// of a stranger, which may join the network of a watched container, widens it to the host.
+    /// Those that can have talked to a watched one, so that a good change costs the same on any host.
     Nearby,
     /// All that run.
     Host,
@@ -134,13 +133,9 @@ impl Traffic {
     fn poll_within(&mut self, clients: &Clients<'_>, reach: Reach) -> Result<(), Problem> {
         self.polled_at = Some(clients.clock.monotonic());
         let (engine, now) = (clients.engine()?, clients.clock.now());
-        let started = starts(engine, self.since, now)?;
-        let has_new_stranger = started.projects.iter().any(|(at, project)| {
-            Some(*at) >= self.listed_at && self.watched.iter().all(|it| it.project != *project)
-        });
         let listed = match reach {
-            Reach::Nearby if !has_new_stranger => self.nearby(engine)?,
-            Reach::Nearby | Reach::Host => engine.running_containers()?,
+            Reach::Nearby => self.nearby(engine, now)?,
+            Reach::Host => engine.running_containers()?,
         };
         self.listed_at = Some(now);
         for mut container in listed {
@@ -157,20 +152,25 @@ impl Traffic {
         Ok(())
     }
 
-    /// The running containers of the watched projects, and at the first poll all that share a network with
-    /// them or with the host. Those keep their addresses until they start again.
-    fn nearby(&self, engine: &Engine) -> Result<Vec<Container>, Problem> {
+    /// The running containers of the watched projects, and those that have started since the last poll, since
+    /// they may have joined the network of a watched one. The first poll adds all that share a network with
+    /// the projects or the host. Those keep their addresses until they start again.
+    fn nearby(&self, engine: &Engine, now: DateTime<Utc>) -> Result<Vec<Container>, Problem> {
         let mut found = Vec::new();
         for project in BTreeSet::from_iter(self.watched.iter().map(|it| &it.project)) {
             found.extend(engine.all_of(project)?);
         }
+        let is_new = |id: &ContainerId| found.iter().all(|own| own.id != *id);
+        let started = starts(engine, self.since, now)?.containers.into_iter();
+        let started = started.filter(|(at, id)| Some(*at) >= self.listed_at && is_new(id));
+        let mut others = engine.with_ids(&started.map(|(_, id)| id.0).collect())?;
         if self.listed_at.is_none() {
             let networks = found.iter().flat_map(|it| &it.networks).map(|it| it.name.as_str());
             let networks = networks.filter(|it| *it != "none").chain(["host"]).map(str::to_owned);
-            let mut neighbours = engine.in_networks(&networks.collect())?;
-            neighbours.retain(|it| found.iter().all(|own| own.id != it.id));
-            found.extend(neighbours);
+            others.extend(engine.in_networks(&networks.collect())?);
         }
+        others.retain(|it| is_new(&it.id));
+        found.extend(others);
         found.retain(|it| matches!(it.state, State::Running | State::Paused | State::Restarting));
         Ok(found)
     }

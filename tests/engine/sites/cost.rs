@@ -12,13 +12,14 @@ fn a_good_change_and_a_settled_probation_list_only_their_own_containers() {
 }
 
 #[test]
-fn so_do_a_live_snapshot_and_the_removal_of_an_old_image() {
+fn so_do_a_live_snapshot_and_an_anonymous_volume() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
-    let with_data = with(&app("shop", 200), "/volumes", json!(["/data"]));
+    let with_data = with(&app("shop", 200), "/volumes", json!(["data:/data", "/cache"]));
     host.keeps("shop", &with_data, &json!({}));
     host.sandbox.docker(["exec", &host.id("shop"), "sh", "-c", "echo row >/data/db"]);
     assert_lists_no_host(&host, &with_data);
-    host.sandbox.renew(["status", "shop"]).shows(&["snapshot"]);
+    let status = host.sandbox.renew(["status", "--json", "shop"]);
+    status.shows(&["\"kind\": \"snapshot\""]);
 }
 
 fn assert_lists_no_host(host: &Host, app: &Value) {
@@ -31,7 +32,7 @@ fn assert_lists_no_host(host: &Host, app: &Value) {
     host.keeps(
         "shop",
         &with(app, "/image", "IMAGES/web:2"),
-        &json!({ "verify": { "ports": true } }),
+        &json!({ "verify": { "ports": true, "soak": "6s" } }),
     );
     host.sandbox.renew(["sync", "shop"]).expect(0);
     let is_of_host = |line: &&String| {

@@ -213,6 +213,9 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
             "services": services,
             "networks": { "edge": { "external": true, "name": EDGE } },
         });
+        if stack["services"][name]["volumes"][0] == "data:/data" {
+            stack["volumes"] = json!({ "data": {} });
+        }
         if !settings.is_null() {
             stack["x-renew"] = settings.clone();
         }
