@@ -54,6 +54,8 @@ pub(crate) struct ServiceAnswers {
     orphans: BTreeSet<ServiceKey>,
     /// Those of them that have an anonymous volume.
     pub orphans_with_volume: BTreeSet<ServiceKey>,
+    /// Those that wait for `renew accept`.
+    pub spared_orphans: BTreeSet<ServiceKey>,
     /// The networks that a rollback has left otherwise than git declares them.
     pub left_networks: BTreeSet<String>,
     /// The compose files in use that only this host has.
@@ -213,6 +215,7 @@ impl ServiceAnswers {
             seen_strangers: compared.strangers,
             orphans: compared.orphans,
             orphans_with_volume: compared.orphans_with_volume,
+            spared_orphans: compared.spared_orphans,
             left_networks: compared.left_networks,
             may_rest: compared.may_rest,
             of_all,

@@ -204,7 +204,7 @@ fn write(
         }
         None => init::from_host(clients, &sys::env::current_dir(), draft)?,
     }
-    init::configure_orphans(clients, draft)?;
+
     init::configure_outdated(clients, draft)?;
     init::note_unread_secrets(draft)?;
     own.iter().try_for_each(|it| it.write(clients, draft))?;

@@ -89,7 +89,7 @@ pub fn add_services(tree: &Tree, top_service_name: &str, draft: &mut Draft) -> R
     hosts::assign(tree, &sys::env::hostname(), draft);
     variables::configure(tree, draft);
     profiles::configure(tree, draft)?;
-    doco_cd::remove_orphans(tree, draft);
+    doco_cd::keep_orphans(tree, draft);
     builds::configure(tree, draft);
     patterns::add(tree, draft);
     note_strays(draft);

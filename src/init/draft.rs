@@ -231,10 +231,6 @@ impl Draft {
     /// Checks the draft as `renew validate` would, and notes the warnings.
     pub(super) fn validate(&mut self) -> Result<Config, Problem> {
         let loaded = self.load()?;
-        if !self.patterns.is_empty() {
-            self.defaults.insert("on_removed", "down".into());
-            self.notes.push("\"on_removed\": \"down\" removes the containers of a stack that you delete in git. Its volumes and data stay".to_owned());
-        }
         let checked = config::checks::disk::check(&loaded, &self.path);
         if !checked.errors.is_empty() {
             return Err(invalid(&checked.errors));

@@ -63,9 +63,7 @@ pub struct DraftService {
     pub mode: Option<&'static str>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub per_service: BTreeMap<String, Fields>,
-    /// The compose services that a plan has found in its files; empty without a plan.
-    #[serde(skip)]
-    pub planned: BTreeSet<String>,
+
     /// True if its name, files and project follow from its folder.
     #[serde(skip)]
     pub is_usual: bool,

@@ -13,7 +13,7 @@ mod entry;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod guess;
-mod orphans;
+
 mod outdated;
 mod output;
 mod patterns;
@@ -34,7 +34,7 @@ pub use draft::Draft;
 pub(crate) use draft::Keys;
 pub(crate) use elsewhere::note_other_clones;
 pub(crate) use guess::guess_stacks;
-pub(crate) use orphans::configure as configure_orphans;
+
 pub(crate) use outdated::configure as configure_outdated;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;

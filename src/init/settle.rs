@@ -62,8 +62,6 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
         let notes = report.notes.iter().filter(|note| !note.contains(CANNOT_SEE));
         draft.notes.extend(notes.map(|note| lead.clone() + note.trim_start_matches(&lead)));
         for service in draft.services.iter_mut().filter(|service| service.name == *name) {
-            let declared = report.actions.iter().filter(|action| action.reason != Reason::Orphan);
-            service.planned = declared.map(|action| action.compose_service.clone()).collect();
             draft
                 .notes
                 .extend(report.actions.iter().filter_map(|action| hold_back(service, action)));

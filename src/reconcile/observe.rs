@@ -252,6 +252,7 @@ pub fn observe(
     let torn = torn_files::by_container(&cx.state);
     let mut observed =
         Observed { containers: facts, images, unhealthy, torn, begun, ..Observed::default() };
+    observed.tenures = orphans::tenures(&record, &containers);
     observed.stopped = stops::respected(&record, desired, effective, &observed);
     Ok(Observation { observed, containers, outgoing, record, unverified, stopped_orphans })
 }

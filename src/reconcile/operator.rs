@@ -16,6 +16,7 @@ pub mod move_state;
 pub mod outdated;
 pub mod push;
 pub mod snapshots;
+mod spared;
 mod typed_files;
 
 use std::collections::BTreeMap;

@@ -152,7 +152,10 @@ fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Proj
                 || deployment.observation.containers_of(&key).next().is_some();
             if is_there && now.service(&key).is_none() {
                 let of_project = left.entry(project.clone()).or_default();
-                of_project.services.insert(name.clone(), service.clone());
+                let may_go = service.may_go || old.service(&key).is_some();
+                of_project
+                    .services
+                    .insert(name.clone(), ServiceRecord { may_go, ..service.clone() });
             }
         }
     }

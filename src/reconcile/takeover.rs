@@ -199,7 +199,7 @@ fn last_record(
             {
                 // The env file of another service says nothing about this one.
                 let env_sha256 = known.env_sha256.clone().filter(|_| name == own_service);
-                return Some(ServiceRecord { env_sha256, ..known.clone() });
+                return Some(ServiceRecord { env_sha256, may_go: false, ..known.clone() });
             }
         }
     }

@@ -24,6 +24,7 @@ use crate::config::value::url::HttpUrl;
 use crate::config::value::window::{self, Window};
 use crate::config::value::{ValueError, path};
 use crate::decide::plan::Builder;
+use crate::decide::plan::Orphans;
 use crate::decide::snapshots::Method;
 use crate::decide::timing::schedule::Schedule;
 use crate::problem::Cause;
@@ -80,8 +81,8 @@ pub struct Service {
     pub has_project_of_folder: bool,
     /// Time for which the daemon reuses a registry's answer about an image.
     pub image_check_every: Duration,
-    /// True if containers of compose services that left the stack are removed.
-    pub remove_orphans: bool,
+    /// The treatment of the containers of compose services that git does not run.
+    pub orphans: Orphans,
     /// What a commit may allow in place of a person on the host.
     pub approval_by_commit: ByCommit,
     /// The endpoints that are asked before a running container stops.
@@ -354,7 +355,11 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
-        remove_orphans: reader.flag_or_preset("remove_orphans"),
+        orphans: match reader.flag("remove_orphans") {
+            Some(true) => Orphans::Remove,
+            Some(false) => Orphans::Keep,
+            None => Orphans::Own,
+        },
         approval_by_commit: match reader.flag("approval_by_commit") {
             Some(false) => ByCommit::Nothing,
             None => ByCommit::Refusals,

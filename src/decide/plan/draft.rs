@@ -8,8 +8,10 @@ use super::gist::Gist;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
+use super::policy::{Orphans, Tenure};
 use super::stop_tool::StopTool;
-use super::types::{ContainerFact, Desired, Memory, Observed, Orphans, Renamed};
+use super::types::{ContainerFact, Desired, Memory, Observed, Renamed};
+use crate::decide::next_command::NextCommand;
 use crate::decide::next_command::start_advice;
 
 /// The actions that would be taken if nothing were refused.
@@ -35,8 +37,7 @@ pub fn own_actions(desired: &Desired, memory: &Memory, observed: &Observed) -> V
     actions
 }
 
-/// Actions for the containers of our projects whose compose service is in no stack of this
-/// configuration, not even under an inactive profile.
+/// Actions for the containers of our projects whose compose service is not among the known ones.
 pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
     let mut seen = BTreeSet::new();
     let mut actions = Vec::new();
@@ -52,25 +53,21 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
         let all: Vec<_> = observed.containers_of(&key).collect();
         let renamed = desired.renamed.iter().find(|renamed| renamed.leaves(&key));
         let volume = observed.volume_to_keep(&key);
-        let (step, detail) = match (renamed, &desired.orphans) {
-            (Some(renamed), _) => (Step::Remove, describe_rename(renamed, &all)),
-            (None, Orphans::Remove) => match (&desired.leaving, &volume) {
-                (Some(leaving), _) => (Step::Remove, leaving.detail()),
-                (None, Some(volume)) => (
-                    if owes_stop(&key, observed) { Step::Remove } else { Step::Nothing },
-                    format!("no longer in any compose file; stopped and kept, because {volume}"),
-                ),
-                (None, None) => {
-                    (Step::Remove, "no longer in any compose file of this project".to_owned())
-                }
-            },
-            (None, Orphans::Keep) => (
-                Step::Nothing,
-                "no longer in any compose file; kept, because remove_orphans is off".to_owned(),
-            ),
-            (None, Orphans::Doubt(why)) => {
-                (Step::Nothing, format!("kept, because another stack may declare it: {why}"))
+        let gone = match desired.switched_off.contains(&key) {
+            true => "none of its profiles is on",
+            false => "no longer in any compose file",
+        };
+        let (step, detail) = match (renamed, &desired.leaving, &volume) {
+            (Some(renamed), ..) => (Step::Remove, describe_rename(renamed, &all)),
+            _ if !desired.removes(&key, observed) => {
+                (Step::Nothing, format!("{gone}; kept, {}", why_kept(&key, desired, observed)))
             }
+            (None, Some(leaving), _) => (Step::Remove, leaving.detail()),
+            (None, None, Some(volume)) => (
+                if owes_stop(&key, observed) { Step::Remove } else { Step::Nothing },
+                format!("{gone}; stopped and kept, because {volume}"),
+            ),
+            (None, None, None) => (Step::Remove, gone.to_owned()),
         };
         let is_kept = volume.is_some() && renamed.is_none() && desired.leaving.is_none();
         let mut action = Action {
@@ -93,6 +90,31 @@ pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
     match &desired.leaving {
         Some(leaving) => leaving.select(&actions),
         None => actions,
+    }
+}
+
+/// The orphans that stay only until somebody accepts their removal.
+pub fn spared_orphans(desired: &Desired, observed: &Observed) -> BTreeSet<ServiceKey> {
+    let may_remove = matches!(desired.orphans, Orphans::Own | Orphans::Remove);
+    let mut keys = BTreeSet::from_iter(orphans(desired, observed).iter().map(Action::key));
+    keys.retain(|key| {
+        may_remove
+            && observed.tenures.get(key) == Some(&Tenure::Spared)
+            && !desired.removes(key, observed)
+    });
+    keys
+}
+
+/// Continues the word "kept".
+fn why_kept(key: &ServiceKey, desired: &Desired, observed: &Observed) -> String {
+    match &desired.orphans {
+        Orphans::Keep => "because remove_orphans is off".to_owned(),
+        Orphans::Doubt(why) => format!("because another stack may declare it: {why}"),
+        Orphans::Own | Orphans::Remove if observed.tenures.contains_key(key) => {
+            let accept = NextCommand::Accept.command(&desired.service);
+            format!("because it is older than the upgrade of renew; {accept} lets it go")
+        }
+        Orphans::Own | Orphans::Remove => "because renew has not deployed it".to_owned(),
     }
 }
 

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use super::action::{Reason, Step};
 use super::decision::{Decision, recreate};
-use super::policy::FilesAction;
-use super::types::{
-    ContainerFact, ContainerState, DesiredService, ImageFact, Lifetime, ServiceMemory,
-};
+use super::policy::{FilesAction, Lifetime};
+use super::types::{ContainerFact, ContainerState, DesiredService, ImageFact, ServiceMemory};
 
 /// Decides on changed mounted files; `None` if they call for no action.
 pub fn drift(

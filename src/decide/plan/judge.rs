@@ -7,10 +7,10 @@ use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
 use super::gist::Gist;
 use super::key::ServiceKey;
-use super::policy::{EnvRestart, Fetch, Heal};
+use super::policy::{EnvRestart, Fetch, Heal, Lifetime};
 use super::types::{
-    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Lifetime, Memory,
-    Observed, Registry, ServiceMemory,
+    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Memory, Observed,
+    Registry, ServiceMemory,
 };
 use super::{build, files, limits};
 

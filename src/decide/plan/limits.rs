@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 
 use super::action::{Action, Reason, Step};
 use super::gist::Gist;
-use super::policy::{Changes, Heal};
+use super::policy::{Changes, Heal, Lifetime};
 use super::stop_tool::StopTool;
 use super::types::{
-    ContainerFact, ContainerState, Desired, DesiredService, ImageFact, Lifetime, Registry,
-    ServiceMemory,
+    ContainerFact, ContainerState, Desired, DesiredService, ImageFact, Registry, ServiceMemory,
 };
 
 /// Cancels an action that would bring up containers which `heal` leaves down. An interrupted change

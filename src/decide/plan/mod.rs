@@ -31,7 +31,7 @@ pub use action::{Action, ImagePair, Reason, Step};
 pub(crate) use build::mark_unbuilt;
 pub use dependents::{settle, together};
 pub use detail::{BACK, DetailKind, changed_keys_in};
-pub use draft::wanted;
+pub use draft::{spared_orphans, wanted};
 pub(crate) use gist::{Gist, networks as networks_in_words};
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
@@ -43,14 +43,17 @@ pub use key::ServiceKey;
 pub(crate) use leaving::Leaving;
 pub use limits::blocked;
 pub use mounts::{Mount, MountSource, Mounts};
-pub use policy::{Builder, Changes, EnvRestart, Fetch, FilesAction, Heal, Policy, RecreateOn};
+pub use policy::{
+    Builder, Changes, EnvRestart, Fetch, FilesAction, Heal, Lifetime, Orphans, Policy, RecreateOn,
+    Tenure,
+};
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
-    DesiredStack, ImageFact, KeptImage, KeptUntil, Lifetime, Memory, Observed, Orphans,
-    ProjectMemory, Registry, Renamed, SealedSecret, ServiceMemory,
+    DesiredStack, ImageFact, KeptImage, KeptUntil, Memory, Observed, ProjectMemory, Registry,
+    Renamed, SealedSecret, ServiceMemory,
 };
 pub use unmounted::UnmountedData;
 pub(crate) use unmounted::{Database, DatabaseFormat};

@@ -165,3 +165,35 @@ pub enum Changes {
     /// Changes wait until the described time. The current release is still healed.
     Deferred(String),
 }
+
+/// The treatment of containers whose compose service git does not run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Orphans {
+    /// Report them.
+    Keep,
+    /// Remove those that renew has deployed or adopted, and report the others.
+    #[default]
+    Own,
+    /// Remove them, whoever has made them.
+    Remove,
+    /// Report them, because for the given reason another service might declare them.
+    Doubt(String),
+}
+
+/// How renew came by the containers of a compose service that git may have dropped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tenure {
+    /// It has deployed or adopted them.
+    Own,
+    /// The same, but a version of renew that kept all orphans has seen git drop them.
+    Spared,
+}
+
+/// The expected lifetime of a compose service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Runs until stopped.
+    Lasting,
+    /// Runs once; exit 0 is its success.
+    OneShot,
+}

@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use super::key::ServiceKey;
 use super::leaving::Leaving;
 use super::mounts::{Mount, MountSource, Mounts};
-use super::policy::{Changes, Policy};
+use super::policy::{Changes, Lifetime, Orphans, Policy, Tenure};
 use super::sharing::{Join, Tie};
 use super::stop_tool::StopTool;
 use super::unmounted::UnmountedData;
@@ -26,6 +26,8 @@ pub struct Desired {
     /// Per project, the names of all compose services that any stack of this configuration defines,
     /// inactive profiles included. Any other container of the project is an orphan.
     pub known_services: BTreeMap<String, BTreeSet<String>>,
+    /// The compose services of renew's own containers whose profile is now off. They are orphans too.
+    pub switched_off: BTreeSet<ServiceKey>,
     /// The treatment of orphans.
     pub orphans: Orphans,
     /// The permission for changes that belong to no declared compose service.
@@ -77,6 +79,16 @@ impl Desired {
         }
     }
 
+    /// Returns true if the containers of a compose service are to go once they are orphans.
+    pub(crate) fn removes(&self, key: &ServiceKey, observed: &Observed) -> bool {
+        let is_own = observed.tenures.get(key) == Some(&Tenure::Own);
+        match self.orphans {
+            Orphans::Own => is_own,
+            Orphans::Remove => is_own || !self.switched_off.contains(key),
+            Orphans::Keep | Orphans::Doubt(_) => false,
+        }
+    }
+
     /// The key that a compose service had before its project was renamed.
     pub(crate) fn former_key(&self, key: &ServiceKey) -> Option<ServiceKey> {
         let mut renames = self.renamed.iter().filter(|renamed| renamed.to == key.project);
@@ -96,18 +108,6 @@ impl Desired {
     pub fn service(&self, key: &ServiceKey) -> Option<&DesiredService> {
         self.stacks.iter().find_map(|stack| stack.service(key))
     }
-}
-
-/// The treatment of containers that no stack of the configuration declares.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Orphans {
-    /// Report them.
-    #[default]
-    Keep,
-    /// Remove them.
-    Remove,
-    /// Report them, because for the given reason another service might declare them.
-    Doubt(String),
 }
 
 /// One stack, as one compose invocation sees it.
@@ -191,15 +191,6 @@ pub struct DesiredService {
     pub container_name: Option<String>,
     /// The namespaces, volumes and restarts that tie it to other containers.
     pub ties: Vec<Tie>,
-}
-
-/// The expected lifetime of a compose service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lifetime {
-    /// Runs until stopped.
-    Lasting,
-    /// Runs once; exit 0 is its success.
-    OneShot,
 }
 
 /// The state that renew recorded when it last applied or adopted.
@@ -286,6 +277,8 @@ pub struct Observed {
     pub stopped: BTreeMap<ServiceKey, BTreeSet<String>>,
     /// The databases that would be deleted with their containers.
     pub unmounted: Vec<UnmountedData>,
+    /// The compose services whose containers are renew's. Somebody else has added any other.
+    pub tenures: BTreeMap<ServiceKey, Tenure>,
 }
 
 impl Observed {

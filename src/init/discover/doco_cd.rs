@@ -68,28 +68,14 @@ pub fn note_variables(tree: &Tree, draft: &mut Draft) {
     }
 }
 
-/// Carries `remove_orphans` over, which doco-cd has on by default (its `config/deploy/deploy.go`).
-pub fn remove_orphans(tree: &Tree, draft: &mut Draft) {
-    let (keeping, removing): (Vec<Yaml>, Vec<Yaml>) =
-        documents(tree).into_iter().partition(is_keeping);
-    if removing.is_empty() {
-        return;
+/// Writes `remove_orphans` for the stacks for which the owner has turned it off in doco-cd.
+pub fn keep_orphans(tree: &Tree, draft: &mut Draft) {
+    for document in documents(tree).iter().filter(|it| is_keeping(it)) {
+        let folder = normal(Path::new(document.value(&["working_dir"]).unwrap_or_default()));
+        for service in draft.services.iter_mut().filter(|it| it.folder().starts_with(&folder)) {
+            service.remove_orphans = Some(false);
+        }
     }
-    draft.defaults.insert("remove_orphans", true.into());
-    for folder in
-        keeping.iter().map(|it| normal(Path::new(it.value(&["working_dir"]).unwrap_or_default())))
-    {
-        draft
-            .services
-            .iter_mut()
-            .filter(|it| it.folder().starts_with(&folder))
-            .for_each(|it| it.remove_orphans = Some(false));
-    }
-}
-
-/// Returns true if the owner has turned `remove_orphans` off for a stack.
-pub fn keeps_orphans(tree: &Tree) -> bool {
-    documents(tree).iter().any(is_keeping)
 }
 
 fn is_keeping(document: &Yaml) -> bool {

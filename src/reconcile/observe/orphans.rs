@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use crate::decide::needs::Keys;
 use crate::decide::plan::{ContainerFact, ContainerState};
+use crate::decide::plan::{ServiceKey, Tenure};
 use crate::docker::engine::{Container, State};
 use crate::state::containers::stopped_orphans;
 use crate::state::containers::stopped_orphans::Stage;
@@ -95,4 +96,21 @@ pub fn is_stopped_orphan(state: &StateDir, container: &Container) -> bool {
 
 fn is_down(container: &Container) -> bool {
     !matches!(container.state, State::Running | State::Restarting | State::Paused)
+}
+
+/// Finds the compose services whose `containers` renew has deployed or adopted. One that has left the
+/// release counts only while nobody has given it another container.
+pub(super) fn tenures(record: &Record, containers: &[Container]) -> BTreeMap<ServiceKey, Tenure> {
+    let mut found = BTreeMap::new();
+    for key in containers.iter().map(Container::key) {
+        let mut own = containers.iter().filter(|it| it.belongs_to(&key));
+        if record.service(&key).is_some() || record.attempt(&key).is_some() {
+            found.insert(key, Tenure::Own);
+        } else if let Some(left) = record.orphan(&key)
+            && own.all(|it| left.containers.contains(&it.id.0))
+        {
+            found.insert(key, if left.may_go { Tenure::Own } else { Tenure::Spared });
+        }
+    }
+    found
 }

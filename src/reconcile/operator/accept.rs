@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use super::spared;
 use crate::clients::Clients;
 use crate::config::Service;
 use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
@@ -160,6 +161,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let (before, now): (Vec<Danger>, Vec<Danger>) =
         refusals.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
     record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
+    let now = [now, spared::release(&target, &observation, &mut record)].concat();
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
     // back anything that is accepted.
     record.pending.consent.end();

@@ -117,7 +117,7 @@ pub fn new_data(
 /// Returns the advice for a handover whose giver keeps its containers for this reason.
 pub fn resolution(reason: Reason) -> &'static str {
     match reason {
-        Reason::Orphan => "set `remove_orphans`, or remove the container that nobody declares",
+        Reason::Orphan => "remove the container that nobody declares",
         Reason::Blocked
         | Reason::Unverified
         | Reason::Deferred

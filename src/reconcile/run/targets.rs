@@ -32,6 +32,7 @@ mod listed_ids;
 mod needed;
 pub mod networks;
 mod observed_waits;
+mod orphans;
 pub mod other_services;
 pub mod predecessors;
 mod repaired;
@@ -263,7 +264,8 @@ impl Target {
                     .begun
                     .extend(self.decision.going_back().filter(is_removed).cloned());
             }
-            self.learn_of_orphans(scope, &observation);
+            let fallback = self.fallback.as_mut().map(|it| &mut it.desired);
+            orphans::learn(scope, &self.stacks, &observation, &mut self.desired, fallback);
             observation.observed.unmounted.clone_from(&self.unmounted);
             self.add_observed_waits(scope, record, &mut observation)?;
             if self.choose_fallback(scope, record, Some(&observation))? {
@@ -296,26 +298,6 @@ impl Target {
         }
         let message = "its containers or images are different at every look";
         Err(Problem::engine(Cause::NotReached, message, "the next run looks again"))
-    }
-
-    /// Tells the planner what other services declare, so that it does not take their containers for
-    /// orphans. That is costly, so it happens only if this service has an undeclared container.
-    fn learn_of_orphans(&mut self, scope: RunScope<'_>, observation: &Observation) {
-        let has_undeclared = observation.containers.iter().any(|container| {
-            let declared = self.effective().known_services.get(&container.project);
-            let in_git = self.desired.known_services.get(&container.project);
-            declared
-                .into_iter()
-                .chain(in_git)
-                .any(|names| !names.contains(&container.compose_service))
-        });
-        if has_undeclared {
-            let others = scope.cx.declared_by_others(scope.service, scope.lock);
-            self.desired.learn(&others);
-            if let Some(fallback) = &mut self.fallback {
-                fallback.desired.learn(&others);
-            }
-        }
     }
 
     /// Lets all changes wait if no update window is open, as may be the case after a long pull. A

@@ -30,10 +30,10 @@ pub fn read_desired(
 ) -> Desired {
     // Orphans are containers that git no longer declares. A service whose folder has left git
     // (`leaving`) is taken down by removing all its containers as orphans.
-    let removes = service.remove_orphans || stacks.leaving.is_some();
+
     let mut desired = Desired {
         service: service.name.as_str().to_owned(),
-        orphans: if removes { Orphans::Remove } else { Orphans::Keep },
+        orphans: if stacks.leaving.is_some() { Orphans::Remove } else { service.orphans.clone() },
         changes: policy::in_mode(service.policy.mode, permission),
         renamed: stacks.renamed.clone(),
         leaving: stacks.leaving.clone(),

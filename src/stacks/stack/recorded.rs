@@ -54,8 +54,7 @@ impl Stacks {
                 let declared = stack.model().service(name).is_some();
                 // A compose service that git has dropped joins the first stack of its project.
                 let removed = !self.declares_in(&key);
-                // Skip it if no definition is recorded, or if git has it in another stack or in an
-                // inactive profile.
+                // Skip it if no definition is recorded, or if git has it in another stack.
                 if !past.definition["service"].is_object() || !(declared || removed) {
                     continue;
                 }

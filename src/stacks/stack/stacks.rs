@@ -268,10 +268,9 @@ impl Stacks {
         self.list.iter().any(|stack| stack.resolved.services.contains(name))
     }
 
-    /// Like [`Stacks::declares`], but within one project.
+    /// Returns true if a stack has the compose service in an active profile.
     pub fn declares_in(&self, key: &ServiceKey) -> bool {
-        let mut of_project = self.list.iter().filter(|stack| stack.project() == key.project);
-        of_project.any(|stack| stack.resolved.services.contains(&key.service))
+        super::declared(&self.list, key).is_some()
     }
 
     /// The projects these stacks belong to.

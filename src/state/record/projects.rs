@@ -92,6 +92,10 @@ pub struct ServiceRecord {
     /// The ports on which this version has listened, once `verify.ports` has looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listened: Option<Listened>,
+    /// True for an orphan that may be removed. One that an earlier renew has kept lacks this until
+    /// somebody accepts its removal.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub may_go: bool,
     /// A note for the plan, set if this run saw the compose service for the first time.
     #[serde(skip)]
     pub first_seen: Option<String>,

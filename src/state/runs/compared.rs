@@ -48,6 +48,9 @@ pub(crate) struct Compared {
     /// Those of them that have an anonymous volume.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub orphans_with_volume: BTreeSet<ServiceKey>,
+    /// Those that wait for `renew accept`, since they are older than the upgrade.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub spared_orphans: BTreeSet<ServiceKey>,
     /// The networks that a rollback has left otherwise than git declares them, as in `network default`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_networks: BTreeSet<String>,

@@ -66,15 +66,17 @@ pub(super) fn leftovers(stored: &ServiceStatus, _: &Circumstances<'_>) -> Vec<At
     }
     let mut warnings = Vec::new();
     for key in service.orphans() {
+        let accept =
+            format!("{} lets renew remove it; or", NextCommand::Accept.command(&stored.name));
         let (why, other_way) = match service.orphans_with_volume.contains(key) {
+            _ if service.spared_orphans.contains(key) => (", as before the upgrade", &*accept),
             true => (
                 ", since it has an anonymous volume, which pruning would delete",
                 "a revert finds that data again, a new name does not; if it is not needed,",
             ),
-            false => ("", "set `remove_orphans` in renew.json, or"),
+            false => ("", "if it is not needed,"),
         };
-        let message =
-            format!("git no longer declares {}, and its container is kept{why}", key.service);
+        let message = format!("git does not run {}, and its container is kept{why}", key.service);
         let resolution = format!("{other_way} run {}", remove_orphan(key));
         warnings.push(stored.attention("orphan", message, resolution));
     }

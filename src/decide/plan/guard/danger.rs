@@ -65,6 +65,9 @@ pub enum DangerKind {
     SealedInPlace,
     /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
     DataInContainer,
+    /// A default that came with an upgrade of renew would change a container that is older. It is no
+    /// refusal of the guard, but `renew accept` lists it like one.
+    LeftByUpgrade,
 }
 
 impl DangerKind {
@@ -83,6 +86,7 @@ impl DangerKind {
             DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
             DangerKind::BranchMovedBack => "branch_moved_back",
             DangerKind::DataInContainer => Database::REFUSAL,
+            DangerKind::LeftByUpgrade => "left_by_upgrade",
         }
     }
 }
@@ -121,7 +125,7 @@ impl Danger {
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             DangerKind::DataInContainer => action.deletes(),
-            DangerKind::BranchMovedBack => false,
+            DangerKind::BranchMovedBack | DangerKind::LeftByUpgrade => false,
             // The file must not move, whatever `files_action` makes of that.
             DangerKind::SealedInPlace => action.step != Step::Remove,
             // A pull brings another image, which is judged by the plan after it.

@@ -26,6 +26,7 @@ use super::pending::{changed_mounts, has_new_image};
 use crate::decide::answers::WaitsFor;
 use crate::decide::effective_version::{Decision, Why};
 use crate::decide::outcome::Gate;
+use crate::decide::plan::spared_orphans;
 use crate::decide::plan::{
     Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, mark_unbuilt, withholds,
 };
@@ -99,6 +100,9 @@ impl Ending<'_> {
         for action in &actions {
             let key = action.key();
             if super::orphans::is_kept(self.plan, action) {
+                if super::orphans::is_held_up(self.scope, self.plan, &key) {
+                    positions.insert(key.clone(), Position::waits(WaitsFor::OtherChange));
+                }
                 orphans.insert(key);
                 continue;
             }
@@ -150,6 +154,7 @@ impl Ending<'_> {
             positions: positions.into_iter().collect(),
             orphans,
             orphans_with_volume: super::orphans::with_volume(self.plan),
+            spared_orphans: spared_orphans(&target.desired, &observation.observed),
             ..Compared::default()
         }
     }

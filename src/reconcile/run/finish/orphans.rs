@@ -6,7 +6,8 @@
 //! the stopped orphans that are gone or are part of the release again.
 
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Changes, Orphans, Reason, ServiceKey, Step};
+use crate::decide::plan::{Action, Changes, Reason, ServiceKey, Step};
+use crate::decide::plan::{Orphans, Tenure};
 use crate::docker::engine::ContainerId;
 use crate::events::Event;
 use crate::problem::Problem;
@@ -28,6 +29,14 @@ pub fn is_kept(plan: &Plan, action: &Action) -> bool {
         && (action.step == Step::Nothing || plan.observation.has_stopped(action))
 }
 
+/// Returns true if an orphan of renew's own runs on only because another service cannot be read.
+pub fn is_held_up(scope: RunScope<'_>, plan: &Plan, key: &ServiceKey) -> bool {
+    matches!(plan.target.desired.orphans, Orphans::Doubt(_))
+        && scope.service.orphans != Orphans::Keep
+        && plan.observation.observed.tenures.get(key) == Some(&Tenure::Own)
+        && plan.is_running(key)
+}
+
 /// The orphans that a run keeps, and that have an anonymous volume.
 pub fn with_volume(plan: &Plan) -> Keys {
     let keys = plan.actions.iter().filter(|action| is_kept(plan, action)).map(Action::key);
@@ -37,11 +46,9 @@ pub fn with_volume(plan: &Plan) -> Keys {
 /// Sends a notice for each orphan with an anonymous volume that the run has stopped, or that leaves
 /// the release with the `new` record.
 pub fn announce(scope: RunScope<'_>, plan: &Plan, applied: &Applied, old: &Record, new: &Record) {
-    // A kept orphan is only news to somebody who has asked for orphans to be removed.
-    if plan.target.desired.orphans != Orphans::Remove {
-        return;
-    }
-    for key in with_volume(plan) {
+    // A kept orphan is only news if it would have been removed otherwise.
+    let (desired, observed) = (&plan.target.desired, &plan.observation.observed);
+    for key in with_volume(plan).into_iter().filter(|key| desired.removes(key, observed)) {
         let has_left = old.service(&key).is_some() && new.service(&key).is_none();
         if has_left || applied.action(&key).is_some() {
             let message = &describe(scope, plan, &key);

@@ -266,6 +266,7 @@ pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
             if stack.model().service(name).is_none()
                 && plan.target.desired.service(&key).is_none()
                 && plan.is_running(&key)
+                && !plan.target.desired.switched_off.contains(&key)
                 && !belongs_to_another_service(scope, &key)
             {
                 remarks.inactive.insert(key);

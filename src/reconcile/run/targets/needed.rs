@@ -58,7 +58,7 @@ fn is_removed(desired: &Desired, key: &ServiceKey) -> bool {
         return declared.replicas == 0;
     }
     let known = desired.known_services.get(&key.project);
-    desired.orphans == Orphans::Remove
+    matches!(desired.orphans, Orphans::Own | Orphans::Remove)
         && known.is_some_and(|names| !names.contains(&key.service))
         && !desired.renamed.iter().any(|renamed| renamed.leaves(key))
 }

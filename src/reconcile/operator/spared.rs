@@ -1,0 +1,34 @@
+//! The part of `renew accept` that ends the waits which an upgrade of renew has begun. Changes no
+//! container.
+
+use crate::decide::plan::{Danger, DangerKind, ServiceKey, spared_orphans};
+use crate::reconcile::observe::Observation;
+use crate::reconcile::run::targets::Target;
+use crate::state::Record;
+
+/// Lets the next run remove the orphans that the upgrade has spared. Returns them in the form of
+/// refusals.
+pub fn release(target: &Target, observation: &Observation, record: &mut Record) -> Vec<Danger> {
+    let mut released = Vec::new();
+    for key in spared_orphans(&target.desired, &observation.observed) {
+        let left = record.left.get_mut(&key.project);
+        if let Some(left) = left.and_then(|it| it.services.get_mut(&key.service)) {
+            left.may_go = true;
+            released.push(as_refusal(key, "git does not run it, so its container goes"));
+        }
+    }
+    released
+}
+
+fn as_refusal(ServiceKey { project, service }: ServiceKey, description: &str) -> Danger {
+    let (topology, way_out, fingerprint) = Default::default();
+    Danger {
+        kind: DangerKind::LeftByUpgrade,
+        project,
+        services: [service].into(),
+        description: description.to_owned(),
+        topology,
+        way_out,
+        fingerprint,
+    }
+}
