@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
-use super::{builds, patterns, profiles, sops, variables};
+use super::{patterns, profiles, sops, variables};
 use crate::config::checks::disk::OVERRIDES;
 use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::discover::tree::is_hidden;
@@ -90,7 +90,7 @@ pub fn add_services(tree: &Tree, top_service_name: &str, draft: &mut Draft) -> R
     variables::configure(tree, draft);
     profiles::configure(tree, draft)?;
     doco_cd::keep_orphans(tree, draft);
-    builds::configure(tree, draft);
+
     patterns::add(tree, draft);
     note_strays(draft);
     Ok(())

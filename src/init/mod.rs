@@ -2,7 +2,7 @@
 //! and overwrites no file.
 
 mod access;
-mod builds;
+
 mod clone;
 mod command;
 mod container;
@@ -91,7 +91,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         discover::note_idle(&tree, draft);
         variables::configure(&tree, draft);
         profiles::configure(&tree, draft)?;
-        builds::configure(&tree, draft);
+
         patterns::add(&tree, draft);
         settle::until_quiet(clients, draft)?;
         running::note_local_images(draft);

@@ -51,6 +51,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let mut record = Record { projects, attempts, stopped, left_down, look, ..old.clone() };
     record.approvals.clone_from(&deployment.observation.record.approvals);
     record.pending.searched.clone_from(&deployment.observation.record.pending.searched);
+    record.pending.spared.clone_from(&deployment.observation.record.pending.spared);
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);
     record.images.from_registry.clone_from(&seen.from_registry);

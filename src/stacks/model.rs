@@ -37,6 +37,7 @@ use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, 
 use crate::decide::waves::{Condition, Dependencies};
 use crate::maps::IntoMap;
 use crate::state::ServiceRecord;
+use crate::sys::container;
 use crate::sys::disk::path::normal;
 use crate::sys::sha256::sha256;
 use variables::plain;
@@ -66,6 +67,15 @@ impl<'m> Model<'m> {
     /// The compose project that compose chose.
     pub fn project(&self) -> &'m str {
         self.0["name"].as_str().unwrap_or_default()
+    }
+
+    /// Returns true if the container that renew runs in belongs to it. The container name counts too,
+    /// because a NAS may have given the project another name than git has.
+    pub fn runs_renew(&self) -> bool {
+        container::own().is_some_and(|own| {
+            own.project() == Some(self.project())
+                || self.services().any(|(_, it)| it["container_name"] == *own.name)
+        })
     }
 
     /// The active compose services.

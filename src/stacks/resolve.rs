@@ -71,7 +71,7 @@ use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
 
 /// Part of the cache key. Raise it when a [`Resolved`] is derived differently from the same inputs.
-const FORMAT: u32 = 11;
+const FORMAT: u32 = 12;
 
 /// The model and the warnings that `docker compose config` printed.
 type ConfigOutput = Result<(Vec<u8>, String), Problem>;

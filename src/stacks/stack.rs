@@ -20,6 +20,7 @@ pub mod renamed_projects;
 pub mod respell;
 pub mod secrets;
 pub mod settings;
+
 pub mod upgrade;
 pub mod working_tree;
 
@@ -27,7 +28,7 @@ mod folders;
 mod leaving;
 mod stacks;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -36,12 +37,14 @@ use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
 use crate::secrets::is_reference;
+use crate::stacks::model::build::Supplier;
 use crate::stacks::model::{Model, hooks};
 use crate::stacks::resolve::encrypted::encrypted_values;
 use crate::stacks::resolve::spec::{StackSpec, inputs};
 use crate::state::{Resolved, ServiceRecord, UnsetVariable};
-use crate::sys::container;
+
 use crate::sys::disk::fs::Stamp;
+use crate::sys::disk::fs::real;
 
 pub use stacks::Stacks;
 
@@ -56,6 +59,8 @@ pub struct Stack {
     /// The compose services whose deployed definition replaces git's in this model, because their
     /// change has to wait.
     pub kept_at_release: BTreeSet<String>,
+    /// The suppliers that a run has found for images which the files leave open, by compose service.
+    pub suppliers: BTreeMap<String, Supplier>,
     initial_inputs_sha256: String,
 }
 
@@ -64,7 +69,14 @@ impl Stack {
     /// inputs that git does not track, such as a `.env` on the host.
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
         let initial_inputs_sha256 = inputs(&resolved, &spec);
-        Stack { spec, resolved, kept_at_release: BTreeSet::new(), initial_inputs_sha256 }
+        let (kept_at_release, suppliers) = Default::default();
+        Stack { spec, resolved, kept_at_release, suppliers, initial_inputs_sha256 }
+    }
+
+    /// The same stack as it is `resolved` at another commit.
+    pub fn at_other_commit(&self, resolved: Resolved) -> Stack {
+        let suppliers = self.suppliers.clone();
+        Stack { suppliers, ..Stack::with_hashed_inputs(self.spec.clone(), resolved) }
     }
 
     /// Returns the hash of compose's inputs as the next run will compute it.
@@ -139,6 +151,12 @@ impl Stack {
         self.spec.folder_in(top)
     }
 
+    /// Returns true if the stack lies at the root of the repository, and a compose service mounts that.
+    pub fn mounts_own_root(&self, service: &Value, top: &Path) -> bool {
+        let sources = self.model().host_sources(service);
+        self.folder(top) == top && sources.iter().any(|it| real(Path::new(it)) == top)
+    }
+
     /// The paths of the compose files in the working tree.
     pub fn files(&self, top: &Path) -> Vec<PathBuf> {
         self.spec.files.iter().map(|file| top.join(file)).collect()
@@ -158,7 +176,7 @@ impl Stack {
 
     /// Returns true if renew itself runs in a container of this stack.
     pub(crate) fn runs_renew(&self) -> bool {
-        runs_renew(self.model())
+        self.model().runs_renew()
     }
 
     /// The platform for which compose pulls the image of a compose service. `None` means the
@@ -213,15 +231,6 @@ impl Stack {
         // For these, `up` adds mounts or variables before it hashes.
         ["use_api_socket", "models"].into_iter().find(|key| !service[key].is_null())
     }
-}
-
-/// Returns true if the container that renew runs in belongs to a model. The container name counts
-/// too, because a NAS may have given the project another name than git has.
-pub(crate) fn runs_renew(model: Model<'_>) -> bool {
-    container::own().is_some_and(|own| {
-        own.project() == Some(model.project())
-            || model.services().any(|(_, it)| it["container_name"] == *own.name)
-    })
 }
 
 /// Finds the declaration of a compose service, and the stack that contains it.

@@ -19,6 +19,7 @@ pub(crate) mod settings;
 pub(crate) mod sites;
 pub(crate) mod stops;
 pub(crate) mod succession;
+pub(crate) mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -34,6 +34,8 @@ pub struct EffectivePolicy {
     pub is_exempt_from_snapshots: bool,
     /// The way in which all its data is copied, as far as possible; `None` under a list or `false`.
     pub copies_all_data: Option<Method>,
+    /// `build`; `None` if it is unwritten.
+    pub builder: Option<Builder>,
     /// The settings that the planner reads. A run fills in the fields that are not configured.
     pub planner: Policy,
 }
@@ -75,11 +77,6 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
         image_min_age: reader
             .optional("image_min_age", duration::parse)
             .unwrap_or(base.planner.image_min_age),
-        builder: match reader.flag("build") {
-            Some(true) => Builder::Renew,
-            Some(false) => Builder::Operator,
-            None => base.planner.builder,
-        },
         ..base.planner
     };
     EffectivePolicy {
@@ -97,6 +94,11 @@ pub fn read(reader: &mut Reader, base: EffectivePolicy) -> EffectivePolicy {
             time: reader.optional("drain", duration::parse).unwrap_or(base.drain.time),
         },
         approval: reader.optional("approval", Approval::parse).unwrap_or(base.approval),
+        builder: match reader.flag("build") {
+            Some(true) => Some(Builder::Renew),
+            Some(false) => Some(Builder::Operator),
+            None => base.builder,
+        },
         data: base.data,
         is_exempt_from_snapshots: base.is_exempt_from_snapshots,
         copies_all_data: base.copies_all_data,

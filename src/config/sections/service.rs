@@ -218,7 +218,7 @@ impl Service {
     pub fn longest_wait(&self) -> Duration {
         let Timeouts { git, pull, build, up, script } = self.timeouts;
         let mut policies = self.per_service.values().chain([&self.policy]);
-        let build = policies.any(|it| it.planner.builder == Builder::Renew).then_some(build);
+        let build = policies.any(|it| it.builder != Some(Builder::Operator)).then_some(build);
         let all = [git, pull, up, script, self.verify.timeout].into_iter().chain(build);
         all.max().unwrap_or_default()
     }

@@ -46,6 +46,8 @@ pub(crate) enum Why {
     Down,
     /// A person has to run this command.
     Approval(String),
+    /// It was stale when renew was upgraded, and waits for this command or for its next change.
+    Upgrade(String),
     /// This heir would start without the data of a compose service that git drops.
     EmptyHeir(String),
     /// Somebody has put another version in the place of renew's own container.
@@ -138,6 +140,9 @@ impl fmt::Display for Why {
             Why::LeaseSlot => write!(out, "this host gets a lease slot"),
             Why::Down | Why::Obstacle => write!(out, "it is no longer blocked"),
             Why::Approval(command) => write!(out, "{command} (needs_approval)"),
+            Why::Upgrade(command) => {
+                write!(out, "{command} or its next change in git (left_by_upgrade)")
+            }
             Why::EmptyHeir(name) => write!(out, "{name} is allowed to start without the old data"),
             Why::Repaired => write!(
                 out,

@@ -476,6 +476,8 @@ pub struct BuildFact {
     pub changes: Vec<String>,
     /// True if there are such sources, and all are base images.
     pub only_bases_changed: bool,
+    /// The untracked files that a due build would lack, and that the running image's build could see.
+    pub lacks: Option<String>,
 }
 
 /// The result of comparing a tag in the registry with the local image.

@@ -26,7 +26,7 @@ use crate::stacks::resolve::inputs::mounted::in_tree;
 use crate::stacks::resolve::recipe::in_commit;
 use crate::stacks::resolve::{Resolver, clean_copy};
 use crate::stacks::stack::builds::Source;
-use crate::stacks::stack::ignored_keys::REMOVE_BUILD;
+
 use crate::stacks::stack::secrets::of_stack;
 use crate::sys::container::Access;
 use crate::sys::disk::files::Files;
@@ -156,7 +156,8 @@ impl Workspace<'_> {
         };
         let mut resolution = format!("commit the sources, or correct build.{part}");
         if self.source.stack.model().top("services", name)["image"].is_string() {
-            resolution = format!("{REMOVE_BUILD}; else {resolution}");
+            resolution =
+                format!("if the image comes from a registry, remove `build:`; else {resolution}");
         }
         Err(Problem::setup(Cause::BuildFailed, message, resolution))
     }

@@ -25,7 +25,6 @@ use crate::stacks::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::stacks::resolve::{Resolver, Revision};
 use crate::stacks::source::open::{check_container, open};
 use crate::stacks::source::target;
-use crate::stacks::stack;
 use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;
@@ -131,9 +130,9 @@ impl ByHand {
         let Some(own_id) = container::compose().and(container::id()) else { return Ok(false) };
         for scope in &self.scopes {
             let is_own = match compose.config(scope, DEADLINE) {
-                Ok((text, _)) => stack::runs_renew(Model::new(
-                    &serde_json::from_slice(&text).unwrap_or_default(),
-                )),
+                Ok((text, _)) => {
+                    Model::new(&serde_json::from_slice(&text).unwrap_or_default()).runs_renew()
+                }
                 // Compose also stops a stack that does not resolve, if it can tell the project.
                 Err(_) => compose.container_ids(scope, DEADLINE)?.contains(own_id),
             };

@@ -5,9 +5,10 @@ use crate::decide::plan::{Danger, DangerKind, ServiceKey, spared_orphans};
 use crate::reconcile::observe::Observation;
 use crate::reconcile::run::targets::Target;
 use crate::state::Record;
+use crate::state::record::upgrade::Spared;
 
-/// Lets the next run remove the orphans that the upgrade has spared. Returns them in the form of
-/// refusals.
+/// Lets the next run remove the orphans and replace the stale containers that the upgrade has spared.
+/// Returns them in the form of refusals.
 pub fn release(target: &Target, observation: &Observation, record: &mut Record) -> Vec<Danger> {
     let mut released = Vec::new();
     for key in spared_orphans(&target.desired, &observation.observed) {
@@ -16,6 +17,12 @@ pub fn release(target: &Target, observation: &Observation, record: &mut Record) 
             left.may_go = true;
             released.push(as_refusal(key, "git does not run it, so its container goes"));
         }
+    }
+    for Spared { key, .. } in observation.record.pending.spared.iter().flatten() {
+        released.push(as_refusal(key.clone(), "it gets git's version of its image and files"));
+    }
+    if let Some(spared) = &mut record.pending.spared {
+        spared.clear();
     }
     released
 }

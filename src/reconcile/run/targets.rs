@@ -38,6 +38,7 @@ pub mod predecessors;
 mod repaired;
 pub mod settings;
 pub mod settled;
+mod spared;
 pub mod started_by_hand;
 mod tied;
 mod unfinished;
@@ -48,6 +49,7 @@ pub mod waits;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use self::images::{suppliers, untracked};
 use super::scope::RunScope;
 use crate::config::Service;
 use crate::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
@@ -159,6 +161,7 @@ impl Target {
         let service = &Arc::new(settings::adopt(scope, &stacks, record));
         let scope = scope.with(service);
         let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
+        suppliers::enter(scope, &mut stacks, record)?;
         mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
         if let Some(problem) = stacks.resolve_error.as_ref().filter(|_| record.projects.is_empty())
         {
@@ -206,6 +209,7 @@ impl Target {
         }
         target.read_desired(scope);
         target.exempt_unfinished(scope, record)?;
+        spared::enter(scope, &target.stacks, &target.desired, record)?;
         upgrade_record(record, &target.stacks, &target.desired, scope.top());
         // An inner run (a rollback, or healing during a build) leaves this to the run that began
         // it. `claim` fails if another stack declares the same compose service.
@@ -267,6 +271,7 @@ impl Target {
             let fallback = self.fallback.as_mut().map(|it| &mut it.desired);
             orphans::learn(scope, &self.stacks, &observation, &mut self.desired, fallback);
             observation.observed.unmounted.clone_from(&self.unmounted);
+            untracked::enter(scope, &self.stacks, &mut observation)?;
             self.add_observed_waits(scope, record, &mut observation)?;
             if self.choose_fallback(scope, record, Some(&observation))? {
                 continue;

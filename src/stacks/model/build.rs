@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::variables::plain;
+use crate::decide::plan::Builder;
 use crate::maps::IntoMap;
 use crate::sys::disk::path::normal;
 
@@ -27,6 +28,14 @@ pub const MORE_CONTEXTS: &str = "additional_contexts";
 /// A resolved `build:` section.
 #[derive(Clone, Copy)]
 pub struct Section<'m>(pub &'m Value);
+
+/// The one from whom the image of a `build:` section comes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Supplier {
+    Builder(Builder),
+    /// The section is for somebody else, such as CI, and the image is pulled like any other.
+    Registry,
+}
 
 /// The content of a context.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,6 +58,13 @@ impl<'m> Section<'m> {
         let policy = service["pull_policy"].as_str().unwrap_or_default();
         let is_pulled = service["image"].is_string() && !["", "never", "build"].contains(&policy);
         (service["build"].is_object() && !is_pulled).then_some(Section(&service["build"]))
+    }
+
+    /// Returns true if the files say that a compose service is to be built: it has no `image:`, or
+    /// must not be pulled.
+    pub fn is_only_source_of(service: &Value) -> bool {
+        !service["image"].is_string()
+            || matches!(service["pull_policy"].as_str(), Some("build" | "never"))
     }
 
     /// The main context.

@@ -16,7 +16,7 @@ use crate::config::value::privilege::Ask;
 use crate::decide::plan::{Builder, ServiceKey};
 use crate::docker::reference::is_same_name;
 use crate::key_text::KeyText;
-use crate::stacks::model::build::Section;
+use crate::stacks::model::build::{Section, Supplier};
 use crate::state::{BuildParts, Recipe};
 use crate::sys::sha256::sha256;
 
@@ -48,11 +48,12 @@ impl<'s> Sources<'s> {
             for (name, recipe) in &stack.resolved.recipes {
                 let Some(declared) = stack.model().service(name) else { continue };
                 let Some(section) = Section::of(declared) else { continue };
-                let builder = match stacks.resolve_error {
+                let builder = match supplier(stacks, service, stack, name) {
+                    Supplier::Registry => continue,
                     // The commit to deploy does not resolve, and this recipe is from an earlier
                     // one. renew must not build from that.
-                    Some(_) => Builder::Operator,
-                    None => service.for_compose_service(name).planner.builder,
+                    Supplier::Builder(_) if stacks.resolve_error.is_some() => Builder::Operator,
+                    Supplier::Builder(builder) => builder,
                 };
                 let image = stack.model().image(name, declared);
                 let first = all.get(&image).map(|source| source.builder);
@@ -126,11 +127,31 @@ impl<'s> Sources<'s> {
     }
 }
 
+/// Says who supplies the image of the compose service `name`, given that it has a `build:` section.
+///
+/// A written `build` decides. Otherwise renew builds what the files leave no other source for, and
+/// for the rest a run has to find out where the image has come from. Until one has, nothing is built
+/// or pulled. A contained service gets no build that its owner has not allowed.
+pub fn supplier(stacks: &Stacks, service: &Service, stack: &Stack, name: &str) -> Supplier {
+    if let Some(written) = service.for_compose_service(name).builder {
+        return Supplier::Builder(written);
+    }
+    let found = match stack.model().service(name).is_some_and(Section::is_only_source_of) {
+        true => Some(Supplier::Builder(Builder::Renew)),
+        false => stack.suppliers.get(name).copied(),
+    };
+    let may_build = stacks.contained.as_ref().is_none_or(|it| it.allows(&Ask::All(Whole::Build)));
+    let found = found.filter(|it| may_build || *it == Supplier::Registry);
+    found.unwrap_or(Supplier::Builder(Builder::Operator))
+}
+
 /// The privilege that a contained service needs if renew would build the image of the `declared`
 /// compose service.
 pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
-    let builder = service.for_compose_service(name).planner.builder;
-    Section::of(declared).filter(|_| builder == Builder::Renew).map(|_| Ask::All(Whole::Build))
+    let builder = service.for_compose_service(name).builder;
+    Section::of(declared)
+        .filter(|_| builder == Some(Builder::Renew))
+        .map(|_| Ask::All(Whole::Build))
 }
 
 /// Finds a compose service that builds the same `image` name from a different recipe. Each of the

@@ -17,6 +17,7 @@ use crate::decide::plan::{
     Policy,
 };
 use crate::decide::waves::reachable;
+use crate::stacks::model::build::Supplier;
 use crate::stacks::model::inside;
 use crate::sys::disk::fs::real;
 
@@ -68,6 +69,7 @@ pub fn read_desired(
             }
             // The `build:` section may be that of another compose service with the same image.
             let source = sources.get_own(&compose_service.image);
+            compose_service.build &= stack.suppliers.get(name) != Some(&Supplier::Registry);
             compose_service.build |= source.is_some();
             compose_service.policy.builder = source.map(|it| it.builder).unwrap_or_default();
             inspect_mounts(compose_service, top);

@@ -8,9 +8,8 @@ use serde_json::Value;
 
 use super::Stack;
 use crate::problem::{Cause, Problem};
-use crate::stacks::model::build::{DOCKERFILE, Section};
+
 use crate::stacks::model::devices::named_devices;
-use crate::sys::container;
 
 /// A key, and the first version of compose that acts on it.
 pub struct NewerKey {
@@ -90,7 +89,7 @@ impl NewerKey {
 /// secrets that nothing has looked up.
 pub fn misreadings(stack: &Stack) -> Vec<Problem> {
     let jobs = Vec::from_iter(unscheduled_jobs(stack));
-    [stack.unresolved_references(), warnings(stack), jobs, leftover_builds(stack)].concat()
+    [stack.unresolved_references(), warnings(stack), jobs].concat()
 }
 
 fn unscheduled_jobs(stack: &Stack) -> Option<Problem> {
@@ -98,30 +97,6 @@ fn unscheduled_jobs(stack: &Stack) -> Option<Problem> {
     let message = format!("renew neither runs nor schedules the `jobs` of a compose file: {names}");
     let resolution = "start them from cron or a timer, with `renew compose`";
     (!names.is_empty()).then(|| Problem::setup(Cause::KeyIgnored, message, resolution))
-}
-
-/// The advice for a compose service that has `image:` beside a `build:` that cannot work.
-pub const REMOVE_BUILD: &str = "if the image comes from a registry, remove `build:`";
-
-/// Warns of each `build:` beside an `image:` whose Dockerfile is neither in git nor on this host. Compose
-/// by hand pulls such an image, whereas renew asks no registry about an image that is built.
-fn leftover_builds(stack: &Stack) -> Vec<Problem> {
-    let mut warnings = Vec::new();
-    for (name, service) in stack.model().services() {
-        let recipe = stack.resolved.recipes.get(name);
-        if let Some(image) = service["image"].as_str()
-            && let Some(file) = Section::of(service).and_then(|section| section.dockerfile())
-            && recipe.is_some_and(|recipe| !recipe.paths.contains_key(DOCKERFILE))
-            && container::sees(&file)
-            && !file.exists()
-        {
-            let message = format!(
-                "{name} has `build:` but no Dockerfile, so renew neither builds nor updates {image}"
-            );
-            warnings.push(Problem::setup(Cause::NoEffect, message, REMOVE_BUILD));
-        }
-    }
-    warnings
 }
 
 /// Warns of each compose service that has keys which the installed compose ignores.

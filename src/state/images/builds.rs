@@ -48,12 +48,15 @@ pub struct BuiltImage {
     /// The hash of its sources and those of its own base images; empty if they are unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub lineage: String,
+    /// True if renew has built it, and so from nothing but a commit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_git: bool,
 }
 
 impl Recipe {
     /// The record of an image that has this recipe.
     pub(crate) fn built(&self, id: String, bases: BaseImages, at: DateTime<Utc>) -> BuiltImage {
-        let (commit, lineage) = Default::default();
+        let (commit, lineage, is_from_git) = Default::default();
         BuiltImage {
             id,
             parts: self.parts.clone(),
@@ -62,6 +65,7 @@ impl Recipe {
             at,
             commit,
             lineage,
+            is_from_git,
         }
     }
 

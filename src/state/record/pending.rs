@@ -11,6 +11,7 @@ use super::consent::Consent;
 use super::extra_network::ExtraNetwork;
 use super::move_over::MoveOver;
 use super::sites::SitesBefore;
+use super::upgrade::Spared;
 use crate::decide::plan::{Database, DesiredService, ServiceKey};
 use crate::state::containers::health_baseline::HealthBaseline;
 use crate::state::storage::file::is_zero;
@@ -57,6 +58,9 @@ pub struct Pending {
     /// The sites that answered before the change that is under way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sites: Option<SitesBefore>,
+    /// What the upgrade has left as it was; `None` in the record of a renew that built nothing unasked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) spared: Option<Vec<Spared>>,
 }
 
 /// A tag that has left the image of another service's release.

@@ -65,6 +65,8 @@ pub enum DangerKind {
     SealedInPlace,
     /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
     DataInContainer,
+    /// The first build by renew would lack files that the build by hand could see.
+    UntrackedFiles,
     /// A default that came with an upgrade of renew would change a container that is older. It is no
     /// refusal of the guard, but `renew accept` lists it like one.
     LeftByUpgrade,
@@ -86,6 +88,7 @@ impl DangerKind {
             DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
             DangerKind::BranchMovedBack => "branch_moved_back",
             DangerKind::DataInContainer => Database::REFUSAL,
+            DangerKind::UntrackedFiles => "untracked_files",
             DangerKind::LeftByUpgrade => "left_by_upgrade",
         }
     }
@@ -125,6 +128,7 @@ impl Danger {
             DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             DangerKind::DataInContainer => action.deletes(),
+            DangerKind::UntrackedFiles => action.builds(),
             DangerKind::BranchMovedBack | DangerKind::LeftByUpgrade => false,
             // The file must not move, whatever `files_action` makes of that.
             DangerKind::SealedInPlace => action.step != Step::Remove,

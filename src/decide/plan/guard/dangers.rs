@@ -29,6 +29,7 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(made_otherwise(stack, memory, observed));
         found.extend(changed_topology(stack, memory));
         found.extend(encrypted_secrets(stack));
+        found.extend(lacking_builds(stack, observed));
         found.extend(not_allowed(stack));
         found.extend(exposing(stack));
     }
@@ -190,6 +191,25 @@ fn encrypted_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
             .to_owned(),
         fingerprint: format!("encrypted_value {}/{service}: {file}", stack.project),
     })
+}
+
+/// Finds the compose services whose new image would lack untracked files.
+fn lacking_builds(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
+    let found = stack.services.iter().filter_map(|(name, service)| {
+        let files = observed.images.get(&service.image)?.build_for(service)?.lacks.as_ref()?;
+        Some(Danger {
+            kind: DangerKind::UntrackedFiles,
+            project: stack.project.clone(),
+            services: BTreeSet::from([name.clone()]),
+            topology: String::new(),
+            description: format!(
+                "its image was built by hand, and renew would build it without {files}"
+            ),
+            way_out: "commit or mount what the image needs; or if it needs none of that".to_owned(),
+            fingerprint: format!("untracked_files {}/{name}", stack.project),
+        })
+    });
+    found.collect()
 }
 
 /// Finds adopted containers that differ from git. A new container would lose the difference.

@@ -169,6 +169,7 @@ fn built_by_renew(
         image_id,
         is_due: !is_here,
         only_bases_changed: has_same_recipe && !changes.is_empty(),
+        lacks: None,
         changes,
     })
 }

@@ -10,7 +10,6 @@
 mod one_image;
 mod rebuild;
 mod rivals;
-mod untracked;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,6 +24,7 @@ use crate::reconcile::run::applied::Applied;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::run::targets::Target;
+use crate::reconcile::run::targets::images::untracked;
 use crate::reconcile::run::{backoff, pause};
 use crate::stacks::stack::builds::Sources;
 use crate::state::Record;

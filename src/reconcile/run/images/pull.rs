@@ -5,6 +5,7 @@
 //! need that image.
 
 use super::pull_jobs;
+use crate::decide::plan::ServiceKey;
 use crate::decide::plan::{Action, Fetch};
 use crate::docker::engine::Image;
 use crate::docker::reference::Reference;
@@ -19,6 +20,7 @@ use crate::reconcile::preflight::vetoes::{Extent, Source};
 use crate::reconcile::run::backoff;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
+use crate::stacks::model::build::Supplier;
 use crate::state::Record;
 use crate::wait::Resumable;
 
@@ -63,7 +65,8 @@ impl Pulling {
             let before = ImagesBeforePull::list(cx.clients, service);
             (Pulls::new(jobs.clone(), hopeless(scope, plan, record, jobs, &[])), before)
         });
-        plan.vetoes.add_images(Source::Image, pulls.advance(cx, service.timeouts.pull)?);
+        let failed = offer_builds(plan, pulls.advance(cx, service.timeouts.pull)?);
+        plan.vetoes.add_images(Source::Image, failed);
         plan.tried_pulls.extend(jobs.iter().map(|job| job.reference.clone()));
         record_pulls(scope, plan, record, wanted)?;
         // A pull can take long, so the peers' consent (the gate) may be outdated, and the
@@ -100,6 +103,7 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<
     // The platforms are checked too, unless this preview only serves another service's run.
     let mut failing = failing_pulls(scope.cx, &jobs, !scope.cx.previews_partner.get());
     failing.extend(hopeless(scope, plan, record, &jobs, &builds));
+    let failing = offer_builds(plan, failing);
     plan.vetoes.add_images(Source::Image, failing);
     // If a container mounts one of the images that would be pulled, plan again as if it were here.
     let pulled = plan.actions.iter().filter(|it| it.pull && plan.image_problem(it).is_none());
@@ -109,6 +113,26 @@ pub fn foresee(scope: RunScope<'_>, plan: &mut Plan, record: &Record) -> Result<
         plan.actions = plan.decide(scope)?;
     }
     Ok(())
+}
+
+/// Adds to each `failed` pull of a missing image that has a `build:` section how it gets built.
+fn offer_builds(plan: &Plan, mut failed: UnavailableImages) -> UnavailableImages {
+    let images = &plan.observation.observed.images;
+    for stack in &plan.target.stacks.list {
+        for (name, _) in stack.suppliers.iter().filter(|(_, it)| **it == Supplier::Registry) {
+            if let Some(wanted) =
+                plan.target.desired.service(&ServiceKey::new(stack.project(), name))
+                && images.get(&wanted.image).is_none_or(|it| it.local_id.is_none())
+                && let Some(problem) = failed.get_mut(&wanted.image)
+            {
+                problem.resolution = format!(
+                    "if this host is to build it, add `pull_policy: build` to {name}; else {}",
+                    problem.resolution
+                );
+            }
+        }
+    }
+    failed
 }
 
 /// Finds the images that are not even tried: they are in back-off, or their platforms clash.

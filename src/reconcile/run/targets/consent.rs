@@ -159,6 +159,7 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
         DangerKind::ProjectRenamed
         | DangerKind::ProjectLeft
         | DangerKind::Network
+        | DangerKind::UntrackedFiles
         | DangerKind::DataInContainer => true,
         _ => false,
     };

@@ -3,5 +3,7 @@
 
 pub(super) mod mounted_images;
 pub mod start_outage;
+pub mod suppliers;
 pub mod tags;
 pub(super) mod unpulled;
+pub mod untracked;

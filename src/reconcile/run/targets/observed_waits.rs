@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::images::{start_outage, unpulled};
+use super::spared;
 use super::unmounted::{self, Outlook};
 use super::versions::Versions;
 use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
@@ -66,11 +67,13 @@ impl Target {
         if let Some(key) = repaired::own_compose_service(&at) {
             found_waits.add(Waiter::ComposeService(key), Why::Repaired);
         }
+        let still_spared = spared::review(&at, found_waits);
         // Add the waits for approval.
         question.review(&at, found_waits)?;
         for (waiter, why) in start_outage::waits(&at)? {
             found_waits.add(waiter, why);
         }
+        observation.record.pending.spared = still_spared;
         // Wherever only a new image waits, show the planner the image of the release.
         let all = self.all_waits(scope, record, Some(observation));
         unpulled::keep_released(scope, record, all.images(), &mut observation.observed.images)?;

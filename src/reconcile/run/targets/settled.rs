@@ -106,17 +106,20 @@ fn needs_git(target: &Target) -> bool {
 }
 
 /// Returns true if an action is refused because the release was made in another directory, or with
-/// other mounts or networks than git declares. Nothing may be created from git then, since data
+/// other mounts, networks or files of its build than git has. Nothing may be created from git then, since data
 /// could stay behind, so only the current release can heal the compose service.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
     let is_for = |kind: DangerKind| action.gist == Gist::Obstacle(kind.name().to_owned());
-    let is_rearranged = is_for(DangerKind::MountMoved) || is_for(DangerKind::Network);
+    let is_remade_otherwise =
+        [DangerKind::MountMoved, DangerKind::Network, DangerKind::UntrackedFiles]
+            .into_iter()
+            .any(is_for);
     action.reason == Reason::Refused
         && record.service(&action.key()).is_some_and(|recorded| {
             // Another directory always counts. Other mounts or networks count only if no image is
             // running, so that there is something to heal.
             recorded.elsewhere.is_some()
-                || (is_rearranged || !recorded.mounted_otherwise.is_empty())
+                || (is_remade_otherwise || !recorded.mounted_otherwise.is_empty())
                     && action.image.running.is_none()
         })
 }

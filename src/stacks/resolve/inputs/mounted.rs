@@ -19,10 +19,11 @@ pub(crate) struct MountedPaths {
     /// All of them, except the root of the repository.
     pub all: BTreeSet<String>,
     /// For each mount that does not name its file directly, the links on its way and the path at
-    /// which it ends. The key is the mounted path in the repository. If the mount is not written as
-    /// such a path, the key is its text in the model.
+    /// which it ends. For the root as the stack's own folder, its entries. The key is the mounted path
+    /// in the repository. If the mount is not written as such a path, the key is its text in the model.
     pub behind: BTreeMap<String, BTreeSet<String>>,
-    /// True if a container mounts the root, whose files follow the branch without a recreate.
+    /// True if a container mounts the root. Unless that is the stack's own folder, its files follow the
+    /// branch without a recreate.
     pub has_root: bool,
 }
 
@@ -41,6 +42,11 @@ impl MountedPaths {
                 let Some(path) = in_tree(&normal(&folder.join(written)), top) else { continue };
                 if path.is_empty() {
                     has_root = true;
+                    // The stack's own folder counts like any other, by the entries that it has. But
+                    // renew's container must not be replaced at each commit.
+                    if folder == top && !model.runs_renew() {
+                        behind.insert(source, export.top_level().into_iter().collect());
+                    }
                     continue;
                 }
                 let mut steps = BTreeSet::from([path]);

@@ -281,6 +281,7 @@ impl BuildJob<'_> {
         let built = BuiltImage {
             commit: cx.target.id.clone(),
             lineage: self.sources.lineage(self.reference),
+            is_from_git: true,
             ..source.recipe.built(id.to_owned(), bases, self.scope.now())
         };
         record.images.record_build(self.reference, built);

@@ -94,8 +94,7 @@ impl Rebuild {
         let resolved = resolve_at(cx, service, stack, env, &commit)
             .inspect_err(|problem| log::debug!("{problem}"))
             .ok()?;
-        let stacks =
-            Stacks::new(vec![Stack::with_hashed_inputs(stack.spec.clone(), resolved)], env.clone());
+        let stacks = Stacks::new(vec![stack.at_other_commit(resolved)], env.clone());
         let sources = Sources::of(&stacks, service);
         sources.get_own(reference).filter(|source| source.recipe.parts == lost.parts)?;
         let queue: VecDeque<String> =

@@ -1,16 +1,21 @@
 //! Names the untracked files that a build by hand would have seen. Changes nothing.
 //!
 //! renew builds from the commit, so a `web/.env` that exists only in the working tree is missing
-//! from the image. A note after the build, and in a preview, tells the user of that difference.
+//! from the image. A note after the build, and in a preview, tells the user of that difference. If
+//! the running image was built by hand and nobody has written `build`, the first build needs consent.
 //! Files that `.dockerignore` excludes are not named.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::git;
+use crate::problem::Problem;
+use crate::reconcile::observe::Observation;
 use crate::reconcile::run::scope::RunScope;
 use crate::stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
+use crate::stacks::stack::Stacks;
 use crate::stacks::stack::builds::Source;
+use crate::stacks::stack::builds::Sources;
 use crate::text::dockerignore;
 
 /// The most files that a note names.
@@ -18,11 +23,42 @@ const NAMED_MAX: usize = 8;
 
 /// The note for one image, if there are such files. A failure of git costs only the note.
 pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
+    let files = find(scope, source).ok()??;
+    Some(format!("{} is built without {files}", source.key.service))
+}
+
+/// Tells the planner of the files that each due build would lack, if it is renew's first in place of a
+/// person's.
+///
+/// # Errors
+/// Fails if git cannot list them.
+pub fn enter(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    observation: &mut Observation,
+) -> Result<(), Problem> {
+    let (record, images) = (&observation.record, &mut observation.observed.images);
+    for (reference, source) in Sources::of(stacks, scope.service).own() {
+        let running = record.service(&source.key).filter(|it| !it.image_id.is_empty());
+        let by_hand = running.and_then(|it| record.images.build_of(&it.image, &it.image_id));
+        if by_hand.is_some_and(|built| !built.is_from_git)
+            && scope.service.for_compose_service(&source.key.service).builder.is_none()
+            && let Some(build) = images.get_mut(reference).and_then(|it| it.build.as_mut())
+            && build.is_due
+        {
+            build.lacks = find(scope, source)?;
+        }
+    }
+    Ok(())
+}
+
+/// Names such files, and says that git does not have them.
+fn find(scope: RunScope<'_>, source: &Source<'_>) -> Result<Option<String>, Problem> {
     let (cx, paths, mut found) = (scope.cx, &source.recipe.paths, BTreeSet::new());
     for (part, context) in
         paths.iter().filter(|(part, _)| *part == CONTEXT || part.starts_with(MORE_CONTEXTS))
     {
-        let mut untracked = git::objects::tracked::untracked(cx.git, context).ok()?;
+        let mut untracked = git::objects::tracked::untracked(cx.git, context)?;
         // renew's own state, or the link to it, may lie in the context, and is not worth a note.
         untracked.retain(|path| !cx.config.state_name().starts_with(scope.top().join(path)));
         if untracked.is_empty() {
@@ -31,8 +67,7 @@ pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
         // The recipe may name an ignore file, which applies only to the main context.
         let usual = Path::new(context).join(".dockerignore").to_string_lossy().into_owned();
         let own = paths.get(OWN_IGNORE).or(paths.get("dockerignore")).filter(|_| part == CONTEXT);
-        let rules =
-            cx.git.content_at(&cx.target.id, own.unwrap_or(&usual)).ok()?.unwrap_or_default();
+        let rules = cx.git.content_at(&cx.target.id, own.unwrap_or(&usual))?.unwrap_or_default();
         let is_hidden = |path: &PathBuf| {
             let inside = path.strip_prefix(context).unwrap_or(path).to_string_lossy();
             dockerignore::excludes(&String::from_utf8_lossy(&rules), &inside)
@@ -45,12 +80,12 @@ pub fn note(scope: RunScope<'_>, source: &Source<'_>) -> Option<String> {
     let mut found = Vec::from_iter(found);
     found.sort_by_key(|path| !path.contains("env"));
     let files = match found.len() {
-        0 => return None,
+        0 => return Ok(None),
         1 => format!("{}, which is", found[0]),
         2..=NAMED_MAX => format!("{}, which are", found.join(", ")),
         count => {
             format!("{} and {} more, which are", found[..NAMED_MAX].join(", "), count - NAMED_MAX)
         }
     };
-    Some(format!("{} is built without {files} not in git", source.key.service))
+    Ok(Some(format!("{files} not in git")))
 }
