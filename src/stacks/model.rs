@@ -309,26 +309,33 @@ impl<'m> Model<'m> {
         self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
 
-    /// Tells a one-shot, which does a job and exits, from a service that keeps running. A service
-    /// is a one-shot if another waits for its completion, or if it has no permanent restart policy,
-    /// no health check and no ports.
+    /// Tells a one-shot, which does a job and exits, from a service that keeps running. If the files do
+    /// not say, one with a health check or ports is taken to keep running.
     pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
-        let awaited = self.services().any(|(_, other)| {
-            other["depends_on"][name]["condition"] == "service_completed_successfully"
-        });
-        let policy = service["deploy"]["restart_policy"]["condition"]
-            .as_str()
-            .or_else(|| service["restart"].as_str())
-            .unwrap_or("no");
-        let restarted = matches!(policy, "always" | "unless-stopped" | "any");
         let disabled = service["healthcheck"]["disable"] == json!(true);
         let has_check = service["healthcheck"].is_object() && !disabled;
         let has_ports = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
-        if awaited || !(restarted || has_check || has_ports) {
-            Lifetime::OneShot
-        } else {
-            Lifetime::Lasting
+        let guess = if has_check || has_ports { Lifetime::Lasting } else { Lifetime::OneShot };
+        self.stated_lifetime(name, service).unwrap_or(guess)
+    }
+
+    /// The lifetime that the files state, by a restart policy or by another service that waits for
+    /// the completion of this one.
+    pub fn stated_lifetime(&self, name: &str, service: &Value) -> Option<Lifetime> {
+        let policy = service["deploy"]["restart_policy"]["condition"].as_str();
+        match policy.or_else(|| service["restart"].as_str()) {
+            _ if self.is_awaited(name) => Some(Lifetime::OneShot),
+            Some("no" | "none") => Some(Lifetime::OneShot),
+            Some("always" | "unless-stopped" | "any") => Some(Lifetime::Lasting),
+            _ => None,
         }
+    }
+
+    /// Returns true if another service waits for the completion of this one.
+    pub fn is_awaited(&self, name: &str) -> bool {
+        self.services().any(|(_, other)| {
+            other["depends_on"][name]["condition"] == "service_completed_successfully"
+        })
     }
 
     /// The longest `stop_grace_period` of the named services. The compose specification sets the

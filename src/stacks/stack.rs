@@ -33,6 +33,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::decide::plan::Lifetime;
 use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::problem::{Cause, Problem};
@@ -61,6 +62,8 @@ pub struct Stack {
     pub kept_at_release: BTreeSet<String>,
     /// The suppliers that a run has found for images which the files leave open, by compose service.
     pub suppliers: BTreeMap<String, Supplier>,
+    /// The lifetimes that a run has concluded from how containers behaved, by compose service.
+    pub lifetimes: BTreeMap<String, Lifetime>,
     initial_inputs_sha256: String,
 }
 
@@ -69,8 +72,8 @@ impl Stack {
     /// inputs that git does not track, such as a `.env` on the host.
     pub fn with_hashed_inputs(spec: StackSpec, resolved: Resolved) -> Stack {
         let initial_inputs_sha256 = inputs(&resolved, &spec);
-        let (kept_at_release, suppliers) = Default::default();
-        Stack { spec, resolved, kept_at_release, suppliers, initial_inputs_sha256 }
+        let (kept_at_release, suppliers, lifetimes) = Default::default();
+        Stack { spec, resolved, kept_at_release, suppliers, lifetimes, initial_inputs_sha256 }
     }
 
     /// The same stack as it is `resolved` at another commit.

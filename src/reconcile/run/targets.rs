@@ -36,6 +36,7 @@ mod orphans;
 pub mod other_services;
 pub mod predecessors;
 mod repaired;
+pub mod roles;
 pub mod settings;
 pub mod settled;
 mod spared;
@@ -162,6 +163,7 @@ impl Target {
         let scope = scope.with(service);
         let mut stacks = stacks.with_renamed(service, record, cx.clients, scope.top())?;
         suppliers::enter(scope, &mut stacks, record)?;
+        roles::enter(scope, &mut stacks, record)?;
         mounted_images::enter(scope, &mut stacks, record, &BTreeMap::new(), &BTreeSet::new())?;
         if let Some(problem) = stacks.resolve_error.as_ref().filter(|_| record.projects.is_empty())
         {

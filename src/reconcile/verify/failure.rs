@@ -5,6 +5,7 @@ use chrono::TimeDelta;
 use super::subject::Subject;
 use crate::clients::Clients;
 use crate::config::value::duration::show;
+use crate::decide::plan::Lifetime;
 use crate::decide::verdict::Sign;
 use crate::docker::engine::{ContainerId, Inspected, has_oom_event, log_tail};
 use crate::problem::foreign::engine::lacks_program;
@@ -61,7 +62,12 @@ pub(super) fn describe(
         | Sign::Starting
         | Sign::BackingOff
         | Sign::Stopped => {
-            let why = lack_of_memory(clients, &seen.id);
+            let why = match seen.exit_code {
+                0 if subject.lifetime == Lifetime::Lasting && !seen.is_due_for_restart() => {
+                    "; if it is meant to end, give it `restart: \"no\"`"
+                }
+                _ => lack_of_memory(clients, &seen.id),
+            };
             (Cause::Exited, format!("{name} exited with code {}{why}", seen.exit_code))
         }
     };

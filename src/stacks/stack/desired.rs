@@ -107,6 +107,7 @@ fn declared_stack(
         let policy = Policy { fetch, platform, ..configured };
         let mut declared = model.desired(name, value, policy, oids_by_path, top);
         declared.env.clone_from(&stack.resolved.env_sha256);
+        declared.lifetime = stack.lifetimes.get(name).copied().unwrap_or(declared.lifetime);
         // The links that a mounted path leads through, and their targets, count as mounted files.
         // `resolved.behind` lists them for each such path.
         for source in model.host_sources(value) {

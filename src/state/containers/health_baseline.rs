@@ -31,6 +31,21 @@ pub(crate) struct HealthBaseline {
     /// The containers of an open change whose work no longer excuses them.
     #[serde(skip_serializing_if = "is_zero")]
     pub stalled: BTreeSet<String>,
+    /// What the compose services have turned out to be.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub roles: Vec<(ServiceKey, Role)>,
+}
+
+/// What renew has seen a compose service do, which decides whether its exit with 0 is a success.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Role {
+    /// It has completed.
+    Job,
+    /// It has listened on a port.
+    Server,
+    /// These containers have run for as long as a probation lasts, without listening.
+    Worker(BTreeSet<String>),
 }
 
 /// The ways in which others could call a container. A worker has none.
@@ -100,9 +115,20 @@ impl HealthBaseline {
         self.habits.iter().find(|(of, _)| of == key).map(|(_, habit)| habit)
     }
 
+    pub fn role(&self, key: &ServiceKey) -> Option<&Role> {
+        self.roles.iter().find(|(of, _)| of == key).map(|(_, role)| role)
+    }
+
+    pub fn set_role(&mut self, key: &ServiceKey, role: Role) {
+        match self.roles.iter_mut().find(|(of, _)| of == key) {
+            Some((_, known)) => *known = role,
+            None => self.roles.push((key.clone(), role)),
+        }
+    }
+
     /// Forgets all but these compose `services` and `containers`.
     pub fn retain(&mut self, services: &BTreeSet<ServiceKey>, containers: &BTreeSet<String>) {
-        let HealthBaseline { checks, exits, habits, endpoints, failed, stalled } = self;
+        let HealthBaseline { checks, exits, habits, endpoints, failed, stalled, roles } = self;
         checks.passed.retain(|key| services.contains(key));
         checks.failing.retain(|check| match &check.debt {
             Debt::Owed { container, .. } => containers.contains(container),
@@ -110,6 +136,7 @@ impl HealthBaseline {
         });
         checks.unchecked.retain(|id| containers.contains(id));
         habits.retain(|(key, _)| services.contains(key));
+        roles.retain(|(key, _)| services.contains(key));
         endpoints.retain(|(key, _)| services.contains(key));
         exits.retain(|id, _| containers.contains(id));
         failed.retain(|id, _| containers.contains(id));

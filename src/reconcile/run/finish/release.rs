@@ -45,6 +45,7 @@ use crate::reconcile::run::snapshots::data_record;
 use crate::reconcile::run::targets::consent;
 use crate::reconcile::run::targets::consent::unplanned_dangers;
 use crate::reconcile::run::targets::files::{shared_files, written_files};
+use crate::reconcile::run::targets::roles;
 use crate::reconcile::snapshots::delete_unused;
 use crate::reconcile::verify::{Verdict, Verdicts};
 use crate::stacks::stack::builds::Sources;
@@ -94,6 +95,10 @@ pub fn store(
         new.settings.released.clone_from(&new.settings.latest);
     }
     report.notes.extend(note_ports(scope, plan, applied, &mut new));
+    // If the engine does not answer, the next run looks again.
+    let noted =
+        roles::note(scope, target.effective_stacks(), &observation.containers, old, &mut new);
+    noted.unwrap_or_else(|problem| log::debug!("{problem}"));
     new.local_url_answered = plan.gate(scope).answered();
     // The answers from before a change are needed for as long as it is not over.
     new.pending.sites.take_if(|_| new.attempts.is_empty());
