@@ -124,9 +124,9 @@ pub struct Resolved {
 /// The files of sops that one compose service gets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedFiles {
-    /// Those under `secrets` and `configs`.
+    /// Those that its containers get, under `secrets`, `configs` or `volumes`.
     pub secrets: BTreeSet<String>,
-    /// Those that it mounts, or that its build gets.
+    /// Those that its build gets.
     pub others: BTreeSet<String>,
 }
 

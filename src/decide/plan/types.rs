@@ -277,6 +277,8 @@ pub struct Observed {
     pub stopped: BTreeMap<ServiceKey, BTreeSet<String>>,
     /// The databases that would be deleted with their containers.
     pub unmounted: Vec<UnmountedData>,
+    /// The projects from another directory that use no file of it.
+    pub free_to_move: BTreeSet<String>,
     /// The compose services whose containers are renew's. Somebody else has added any other.
     pub tenures: BTreeMap<ServiceKey, Tenure>,
 }

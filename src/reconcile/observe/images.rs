@@ -264,7 +264,7 @@ fn compare_with_registry(
         fact.digests
             .extend(registry_digest.clone().filter(|it| is_here(clients, it).unwrap_or(false)));
     }
-    let is_same = registry_digest.as_ref().is_some_and(|it| fact.digests.contains(it));
+    let is_same = registry_digest.as_ref().is_some_and(|it| name_digest(&mut fact.digests, it));
     // A local image that differs means a moved tag only if it came from the registry too.
     let origin = match image.filter(|_| !is_same) {
         Some(image) => origin::of(clients, tag, image, &answer, age_max, &record.images),
@@ -280,6 +280,15 @@ fn compare_with_registry(
             fact.meant = registry_digest;
         }
     }
+}
+
+/// Returns true if an image with these `digests` has the `named` one. The containerd store may list a
+/// digest without its name, which it then gets.
+fn name_digest(digests: &mut BTreeSet<String>, named: &str) -> bool {
+    let bare = |it: &str| it.rsplit('@').next().map(str::to_owned);
+    let has_it = digests.iter().any(|it| bare(it) == bare(named));
+    digests.extend(has_it.then(|| named.to_owned()));
+    has_it
 }
 
 /// Notes where a local image is not made for the platform that a compose service wants. Makes no
@@ -325,4 +334,23 @@ pub(super) fn find_lacking_platforms(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_digest_counts_whatever_name_the_engine_lists_with_it() {
+        for (listed, is_same) in [
+            ("web@sha256:ab", true),
+            ("sha256:ab", true),
+            ("<none>@sha256:ab", true),
+            ("web@sha256:cd", false),
+        ] {
+            let mut digests = BTreeSet::from([listed.to_owned()]);
+            assert_eq!(name_digest(&mut digests, "web@sha256:ab"), is_same, "{listed}");
+            assert_eq!(digests.contains("web@sha256:ab"), is_same, "{listed}");
+        }
+    }
 }

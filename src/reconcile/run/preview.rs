@@ -19,6 +19,8 @@ use super::snapshots::forecast;
 use super::targets::{Target, settings};
 use crate::config::Service;
 use crate::config::checks::risks::MOUNT_LESS;
+use crate::decide::next_command::NextCommand;
+use crate::decide::plan::{DangerKind, Reason, dangers};
 use crate::decide::plan::{ServiceKey, Step};
 use crate::problem::{Cause, Problem};
 use crate::reconcile::context::Context;
@@ -202,6 +204,7 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
             "{name} runs and is not active: none of its profiles is on; it is left alone"
         ));
     }
+    notes.extend(coming_refusals(scope, plan));
     // Point out a `deploy.update_config.order`, which only a swarm obeys.
     notes.extend(overlap::ignored_orders(plan));
 
@@ -209,4 +212,28 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
     // The notes on edits depend on which files the run would update. A veto may allow none.
     let moving = if plan.vetoes.files_may_move() { &plan.moving } else { &Moving::Nothing };
     notes.extend(worktree.local_work_notes(scope.service, &stacks.used_paths(scope.top()), moving));
+}
+
+/// Names the adopted projects whose next change will be refused, since they come from another directory.
+fn coming_refusals(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
+    let Plan { target, observation, actions, .. } = plan;
+    let (memory, mut notes) = (target.stacks.memory(&observation.record), Vec::new());
+    for danger in dangers(&target.desired, &memory, &observation.observed) {
+        let is_refused =
+            actions.iter().any(|it| it.project == danger.project && it.reason == Reason::Refused);
+        if danger.kind == DangerKind::ProjectMismatch
+            && !is_refused
+            && !memory.accepted.contains(&danger.fingerprint)
+        {
+            let mut what = danger.describe();
+            target.add_facts_to(&mut what);
+            let accept = NextCommand::Accept.command(scope.name());
+            notes.push(format!(
+                "{}: its next change will be refused, as it may use files of its old folder ({what}); copy \
+                 what it needs, and allow the move beforehand with {accept}",
+                scope.name()
+            ));
+        }
+    }
+    notes
 }

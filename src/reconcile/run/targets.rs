@@ -73,7 +73,7 @@ use crate::stacks::stack::upgrade::upgrade_record;
 use crate::stacks::stack::{Stacks, policy};
 use crate::state::{OrderStage, Record};
 use fallback::Fallback;
-use files::lacking_files::LackingFiles;
+use files::lacking_files::{self, LackingFiles};
 use files::{encrypted_env, encrypted_files, git_wins, missing_file, reloading, shared_files};
 use images::{mounted_images, unpulled};
 
@@ -273,6 +273,8 @@ impl Target {
             let fallback = self.fallback.as_mut().map(|it| &mut it.desired);
             orphans::learn(scope, &self.stacks, &observation, &mut self.desired, fallback);
             observation.observed.unmounted.clone_from(&self.unmounted);
+            observation.observed.free_to_move =
+                lacking_files::free_to_move(scope.top(), &self.stacks, &self.desired, &observation);
             untracked::enter(scope, &self.stacks, &mut observation)?;
             self.add_observed_waits(scope, record, &mut observation)?;
             if self.choose_fallback(scope, record, Some(&observation))? {

@@ -50,10 +50,10 @@ impl EncryptedMounts<'_> {
             } else {
                 // `sealed` lists the files that each compose service gets as ciphertext.
                 let files = resolved.sealed.entry(name).or_default();
-                let list = if usage.delivery == Delivery::Secret {
-                    &mut files.secrets
-                } else {
+                let list = if usage.delivery == Delivery::Build {
                     &mut files.others
+                } else {
+                    &mut files.secrets
                 };
                 list.insert(file);
             }

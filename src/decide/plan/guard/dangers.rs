@@ -337,7 +337,7 @@ pub fn topology_fingerprint(project: &str, name: &str, from: &str, to: &str) -> 
 
 /// Finds the projects that belong to another directory: another checkout of the same name, or this
 /// one before it was moved. One container of ours makes a project ours. A container that was
-/// recreated from elsewhere is drift, not another project.
+/// recreated from elsewhere is drift, not another project. One that is free to move is no danger.
 fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
     let ours: BTreeSet<&str> = observed
         .containers
@@ -352,7 +352,8 @@ fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
         let Some(stack) = stack else { continue };
         // A renamed project may come from a directory that no longer exists.
         let renamed = desired.renamed.iter().any(|renamed| renamed.from == container.project);
-        if renamed || ours.contains(stack.project.as_str()) {
+        let is_free = observed.free_to_move.contains(&stack.project);
+        if renamed || is_free || ours.contains(stack.project.as_str()) {
             continue;
         }
         let danger = mismatch(stack, other);

@@ -2,7 +2,7 @@
 //!
 //! A container that gets ciphertext in place of its password will probably not work. So the planner
 //! is told of each encrypted secret that is new to a compose service. Ciphertext that the release
-//! has already, and encrypted files that are no secrets, only get a warning, since the program may
+//! has already, and the encrypted secrets of a build, only get a warning, since the program may
 //! decrypt them itself.
 
 use std::path::Path;

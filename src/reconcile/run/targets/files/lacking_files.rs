@@ -3,7 +3,8 @@
 //!
 //! Suppose that another tool started `shop` in `/opt/tool/shop`, where an untracked `.env` and
 //! `uploads/` lie. New containers would find neither, so renew refuses the move until a person
-//! accepts it. This module adds to that refusal which files to copy first.
+//! accepts it. This module adds to that refusal which files to copy first. A stack that uses no
+//! such file moves unasked.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -54,18 +55,7 @@ impl LackingFiles {
         desired: &Desired,
         observation: &Observation,
     ) -> LackingFiles {
-        // Find the compose services that run from another directory (`elsewhere`), with the host
-        // paths that they mount. The record gives a start, and the present containers update it.
-        let mut versions = Vec::new();
-        for (key, _) in desired.services() {
-            let mut seen = ServiceRecord::default();
-            if let Some(recorded) = observation.record.service(&key) {
-                seen.elsewhere.clone_from(&recorded.elsewhere);
-                seen.binds_elsewhere.clone_from(&recorded.binds_elsewhere);
-            }
-            elsewhere::note(&mut seen, &key, observation, &desired.directories);
-            versions.extend(seen.elsewhere.is_some().then_some((key, seen)));
-        }
+        let versions = from_elsewhere(desired, observation);
         if versions.is_empty() {
             return LackingFiles::default();
         }
@@ -90,6 +80,51 @@ impl LackingFiles {
             }
         }
     }
+}
+
+/// Finds the projects from another directory that can move without loss: renew has adopted all their
+/// containers, and none of them uses a file of that directory.
+pub(in crate::reconcile::run::targets) fn free_to_move(
+    worktree_root: &Path,
+    stacks: &Stacks,
+    desired: &Desired,
+    observation: &Observation,
+) -> BTreeSet<String> {
+    let versions = from_elsewhere(desired, observation);
+    let mut projects = BTreeSet::from_iter(versions.iter().map(|(key, _)| key.project.clone()));
+    for (key, seen) in &versions {
+        let mut places = Places::default();
+        places.add(worktree_root, stacks, key, seen, observation);
+        // The build of a person may have read any file there.
+        let is_bound = observation.record.service(key).is_none_or(|it| it.unlike.is_some())
+            || desired.service(key).is_some_and(|it| it.build)
+            || seen.uses_other_directory()
+            || !places.mounts.is_empty()
+            || places.lacking_env_files().next().is_some();
+        if is_bound {
+            projects.remove(&key.project);
+        }
+    }
+    projects
+}
+
+/// Finds the compose services that run from another directory (`elsewhere`), with the host paths that
+/// they mount. The record gives a start, and the present containers update it.
+fn from_elsewhere(
+    desired: &Desired,
+    observation: &Observation,
+) -> Vec<(ServiceKey, ServiceRecord)> {
+    let mut versions = Vec::new();
+    for (key, _) in desired.services() {
+        let mut seen = ServiceRecord::default();
+        if let Some(recorded) = observation.record.service(&key) {
+            seen.elsewhere.clone_from(&recorded.elsewhere);
+            seen.binds_elsewhere.clone_from(&recorded.binds_elsewhere);
+        }
+        elsewhere::note(&mut seen, &key, observation, &desired.directories);
+        versions.extend(seen.elsewhere.is_some().then_some((key, seen)));
+    }
+    versions
 }
 
 impl Places {
@@ -127,15 +162,20 @@ impl Places {
         self.folders.insert(other.to_path_buf());
     }
 
+    fn lacking_env_files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.env_files
+            .iter()
+            .filter(|(old, new)| old.is_file() && is_lacking(old, new))
+            .map(|(old, _)| old)
+    }
+
     /// The words that continue the description of the refusal; empty if nothing is lacking.
     fn describe(&self) -> String {
         let mut lacking = BTreeSet::new();
         for (old, new) in self.mounts.iter().filter(|(old, _)| !is_gone(old)) {
             lacking.extend(lacking_in(old, new));
         }
-        for (old, new) in &self.env_files {
-            lacking.extend((old.is_file() && is_lacking(old, new)).then(|| old.clone()));
-        }
+        lacking.extend(self.lacking_env_files().cloned());
         let mut text = String::new();
         if !lacking.is_empty() {
             text += &format!("; the new folder lacks {}", listed(&lacking));
