@@ -99,7 +99,9 @@ impl CommitAnswer {
             return CommitAnswer { result, needs_person: true, ..CommitAnswer::pending(message) };
         }
         let mut counted = services.to_vec();
-        counted.retain(|it| scope == Scope::Named || !head.observes(&it.name));
+        counted.retain(|it| {
+            scope == Scope::Named || !head.observes(&it.name) || has_new_difference(it)
+        });
         let of_head =
             if scope == Scope::Named { Lacks::new() } else { lacks_beside(head, services) };
         let mut answer = CommitAnswer::sum(&counted, of_head, scope);
@@ -152,6 +154,15 @@ impl CommitAnswer {
     }
 }
 
+/// Returns true if the commit changes a compose service that is only observed, or may do so.
+fn has_new_difference(service: &ServiceAnswers) -> bool {
+    let all = service.all();
+    let differs = |it: &ComposeAnswer<'_>| {
+        it.waits_for() == Some(&Known(WaitsFor::Mode)) && !service.is_older(it.key)
+    };
+    all.iter().any(|it| it.position.is_none() || differs(it))
+}
+
 /// What a `head` lacks that none of the `services` can tell.
 fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
     let mut lacks = Lacks::new();
@@ -188,7 +199,7 @@ fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
                     name()
                 )
             }));
-            if answer.waits_for() == Some(&Known(WaitsFor::Mode)) {
+            if answer.waits_for() == Some(&Known(WaitsFor::Mode)) && service.is_older(answer.key) {
                 observed.extend(match scope {
                     Scope::Verified => Some(format!("{} is only observed, and differs", name())),
                     Scope::Host => Some(format!(
@@ -251,7 +262,11 @@ fn lack_of(
             (Lack::OlderFailure, format!("{name} has failed ({IS_OLDER}): {why}"))
         }
         Some(Position::Failed(why, _)) => (Lack::Failed, format!("{name} has failed: {why}")),
-        Some(Position::Waits(Known(WaitsFor::Mode))) if scope != Scope::Named => return None,
+        Some(Position::Waits(Known(WaitsFor::Mode)))
+            if scope != Scope::Named && service.is_older(answer.key) =>
+        {
+            return None;
+        }
         // Each run asks them again, which is no news either.
         Some(Position::Waits(Known(what @ (WaitsFor::Tool | WaitsFor::Peers)))) if !has_begun => {
             (Lack::Time, format!("{name} waits for {}", what.words(name)))

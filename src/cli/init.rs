@@ -88,7 +88,7 @@ could not know. It never overwrites a file and touches no container.
 
 Without an address it describes the compose projects that run from one git
 working tree: the one you are in, else the one with the most. Whatever a first
-sync would change is set to \"mode\": \"observe\", so taking over restarts nothing.
+sync would change waits for `renew approve`, so taking over replaces nothing.
 
 With GIT-URL it clones the repository, shows and pins the host key of an ssh
 server, and finds the folders with a compose file. It leaves out templates,
@@ -201,6 +201,7 @@ fn write(
             let file = if own.is_some() { file.clone() } else { ConfigFile::named(&draft.path) };
             let takeover = selection(&file, None, args, &[REPLACE, DIR, BRANCH]);
             init::note_other_clones(clients, &takeover, draft);
+            init::review_running(clients, draft)?;
         }
         None => init::from_host(clients, &sys::env::current_dir(), draft)?,
     }
@@ -208,6 +209,8 @@ fn write(
     init::configure_outdated(clients, draft)?;
     init::note_unread_secrets(draft)?;
     own.iter().try_for_each(|it| it.write(clients, draft))?;
+    // A configuration without these would deploy them unasked.
+    init::store_pending(draft)?;
     draft.write().map(|()| own)
 }
 

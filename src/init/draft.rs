@@ -1,6 +1,6 @@
 //! A configuration in the making, with notes on everything that could not be known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::config::discover::{as_if_committed, with_working_tree};
 use crate::config::load::{SYSTEM_FILE, unit_of};
 use crate::config::state_place::LINK;
 use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
+use crate::decide::plan::ServiceKey;
 use crate::docker::engine::DEFAULT_HOST;
 use crate::docker::own_container::require_same;
 use crate::git::{self, Git};
@@ -68,6 +69,9 @@ pub struct Draft {
     pub(super) projects: BTreeMap<PathBuf, String>,
     #[serde(skip)]
     pub(super) patterns: Vec<Pattern>,
+    /// The compose services that a first sync would change, by service.
+    #[serde(skip)]
+    pub(super) pending: BTreeMap<String, BTreeSet<ServiceKey>>,
 }
 
 /// A draft as its file has it.

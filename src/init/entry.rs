@@ -119,8 +119,6 @@ pub struct Pattern {
     layout: Layout,
     /// The first compose file of each stack that it matches.
     pub mains: Vec<PathBuf>,
-    /// The names of folders to exclude that only a newer commit has.
-    pub pushed: Vec<String>,
 }
 
 impl Pattern {
@@ -139,7 +137,6 @@ impl Pattern {
             variable_files: example.variable_files.clone(),
             layout: layout.clone(),
             mains: Vec::new(),
-            pushed: Vec::new(),
         };
         let mains = all_main_files
             .iter()
@@ -159,7 +156,7 @@ impl Pattern {
 
     /// Its entry, which excludes each folder that is none of the `services`.
     pub fn entry<'d>(&self, services: &'d [DraftService]) -> Entry<'d> {
-        let mut exclude: BTreeSet<String> = self.pushed.iter().cloned().collect();
+        let mut exclude = BTreeSet::new();
         let is_used = |main: &&PathBuf| {
             services.iter().any(|it| it.compose_files.iter().flatten().any(|file| file == *main))
         };

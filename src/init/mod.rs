@@ -38,6 +38,7 @@ pub(crate) use guess::guess_stacks;
 pub(crate) use outdated::configure as configure_outdated;
 pub(crate) use output::Earlier;
 pub(crate) use selection::Selection;
+pub(crate) use settle::{review_running, store_pending};
 pub(crate) use sops::note_unread as note_unread_secrets;
 
 use crate::clients::Clients;
@@ -93,7 +94,7 @@ pub fn from_host(clients: &Clients<'_>, cwd: &Path, draft: &mut Draft) -> Result
         profiles::configure(&tree, draft)?;
 
         patterns::add(&tree, draft);
-        settle::until_quiet(clients, draft)?;
+        settle::review(clients, draft)?;
         running::note_local_images(draft);
     } else {
         discover::add_services(&tree, name_of(&top), draft)?;

@@ -1,20 +1,22 @@
-//! Plans a draft, and holds back whatever its first sync would touch.
+//! Plans a draft, and lets the changes that it finds pending wait for approval.
 
 use super::draft::Draft;
-use super::entry::{DraftService, OBSERVE};
 use super::sops;
 use crate::clients::Clients;
+use crate::decide::next_command::NextCommand;
 use crate::decide::plan::{Action, Reason, Step};
 use crate::docker::own_container::CANNOT_SEE;
 use crate::problem::{Cause, Owner, Problem};
 use crate::reconcile;
+use crate::reconcile::ServiceReport;
 use crate::reconcile::{PassRequest, Report};
+use crate::state::StateDir;
 
-/// Leaves out the services that cannot be planned, and sets `mode: observe` where a plan has work.
+/// Leaves out the services that cannot be planned, and notes what the others have pending.
 ///
 /// # Errors
 /// Fails if no plan can be made for a reason that is not a stack's own.
-pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
+pub fn review(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
     let mut first = plan(clients, draft)?;
     let mut errors = first.services.iter().filter_map(|report| report.error.as_ref());
     if let Some(problem) = errors.find(|problem| problem.cause == Cause::DecryptCommand)
@@ -33,14 +35,10 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
         };
         draft.note_all([problem]);
     }
-    let (mut has_work, mut undecrypted) = (false, None);
+    let mut undecrypted = None;
     for report in first.services {
         let name = &report.name;
-        if !draft.has_service(name) {
-            exclude_pushed(name, draft);
-            has_work = true;
-            continue;
-        }
+        note_findings(&report, draft);
         match report.error {
             Some(problem) if !report.actions.is_empty() => {
                 draft.notes.push(format!("{name}: {problem}"))
@@ -57,16 +55,6 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
             Some(problem) => return Err(problem),
             None => {}
         }
-        let lead = format!("{name}: ");
-        // The compose file of renew gets the mounts that `init` lacks.
-        let notes = report.notes.iter().filter(|note| !note.contains(CANNOT_SEE));
-        draft.notes.extend(notes.map(|note| lead.clone() + note.trim_start_matches(&lead)));
-        for service in draft.services.iter_mut().filter(|service| service.name == *name) {
-            draft
-                .notes
-                .extend(report.actions.iter().filter_map(|action| hold_back(service, action)));
-        }
-        has_work |= report.actions.iter().any(touches);
     }
     if let Some((problem, names)) = undecrypted {
         draft.notes.push(format!(
@@ -74,31 +62,65 @@ pub fn until_quiet(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Probl
             names.join(", ")
         ));
     }
-    if has_work { observe_the_rest(clients, draft) } else { Ok(()) }
+    Ok(())
 }
 
-/// Plans again, and has each service observed that still has work.
-fn observe_the_rest(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    let second = plan(clients, draft)?;
-    if !second.services.iter().all(|report| draft.has_service(&report.name)) {
-        // The folder has another name than its service, and is still found.
-        draft.patterns.clear();
-    }
-    for report in second.services.iter().filter(|one| one.actions.iter().any(touches)) {
-        for service in draft.services.iter_mut().filter(|service| service.name == report.name) {
-            service.mode = Some(OBSERVE);
-            draft.notes.push(format!("{} is only observed: see `renew plan`", service.name));
+/// Notes the same of the stacks of a new clone that run from another directory. The others are new to
+/// this host, and the first sync starts them.
+///
+/// # Errors
+/// Fails if renew is asked to stop.
+pub fn review_running(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
+    let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
+    let mut projects = running.into_iter().flatten().map(|container| container.project);
+    if projects.any(|project| draft.projects.values().any(|own| *own == project)) {
+        for report in plan(clients, draft)?.services {
+            if report.actions.iter().any(|action| action.image.running.is_some()) {
+                note_findings(&report, draft);
+            }
         }
     }
     Ok(())
 }
 
-/// Excludes a stack that a pattern finds in a newer commit than the one that is checked out.
-fn exclude_pushed(name: &str, draft: &mut Draft) {
-    draft.notes.push(format!("left out {name}: it was pushed, and does not run here yet"));
-    for pattern in &mut draft.patterns {
-        pattern.pushed.push(name.to_owned());
+/// Notes the remarks of a plan, and the changes in it.
+fn note_findings(report: &ServiceReport, draft: &mut Draft) {
+    let (name, lead) = (&report.name, format!("{}: ", report.name));
+    // The compose file of renew gets the mounts that `init` lacks.
+    let notes = report.notes.iter().filter(|note| !note.contains(CANNOT_SEE));
+    draft.notes.extend(notes.map(|note| lead.clone() + note.trim_start_matches(&lead)));
+    let mut pending = Vec::new();
+    for action @ Action { compose_service, detail, .. } in &report.actions {
+        if is_pending(action) {
+            draft.pending.entry(name.clone()).or_default().insert(action.key());
+            pending.push(format!("{compose_service} ({detail})"));
+        } else if !action.is_quiet() {
+            draft.notes.push(format!("{lead}{compose_service}: {detail}"));
+        }
     }
+    if !pending.is_empty() {
+        draft.notes.push(format!(
+            "{lead}a sync would change {}. That waits for {}, and what runs is healed meanwhile",
+            pending.join(", "),
+            NextCommand::Approve.command(name)
+        ));
+    }
+}
+
+/// Stores the changes that are to wait in the records of their services.
+///
+/// # Errors
+/// Fails if the state cannot be written.
+pub fn store_pending(draft: &Draft) -> Result<(), Problem> {
+    let state = StateDir::at(&draft.load()?.config.state_dir);
+    for (name, keys) in &draft.pending {
+        state.prepare()?;
+        let lock = state.lock(name)?;
+        let mut record = state.record(name)?;
+        record.approvals.inherited.extend(keys.iter().cloned());
+        state.store(&lock, &record)?;
+    }
+    Ok(())
 }
 
 fn plan(clients: &Clients<'_>, draft: &Draft) -> Result<Report, Problem> {
@@ -110,22 +132,8 @@ fn plan(clients: &Clients<'_>, draft: &Draft) -> Result<Report, Problem> {
     if clients.cancel.is_set() { Err(Problem::interrupted()) } else { Ok(report) }
 }
 
-/// Returns true for work, also if something stands in its way for now.
-fn touches(action: &Action) -> bool {
-    action.step != Step::Nothing || [Reason::Blocked, Reason::Refused].contains(&action.reason)
-}
-
-/// Has a compose service only observed if the action touches it. Returns the note on the action.
-fn hold_back(service: &mut DraftService, action: &Action) -> Option<String> {
-    let Action { compose_service: name, detail, reason, .. } = action;
-    if !touches(action) {
-        return (!action.is_quiet()).then(|| format!("{}: {name}: {detail}", service.name));
-    }
-    service.per_service.entry(name.clone()).or_default().insert("mode", OBSERVE.to_owned());
-    Some(format!(
-        "{}: {name} is only observed, since a sync would change it ({}: {detail}). Remove its \
-         \"mode\" to let renew update and heal it",
-        service.name,
-        reason.name()
-    ))
+/// Returns true for work beyond a restart, also if something stands in its way for now.
+fn is_pending(action: &Action) -> bool {
+    action.step != Step::Nothing && !action.starts_again()
+        || [Reason::Blocked, Reason::Refused].contains(&action.reason)
 }

@@ -91,7 +91,8 @@ impl ImageScan<'_> {
                 && (image.is_some()
                     || !record.quarantine.is_empty()
                     || bases.contains_key(name)
-                    || service.asks_approval());
+                    || service.asks_approval()
+                    || !record.approvals.inherited.is_empty());
             if let Some(named) =
                 reference.filter(|it| is_worth_asking && it.is_moving()).and_then(Reference::named)
             {

@@ -68,8 +68,13 @@ impl Trace<'_> {
     /// Enters into `new` the commit at which each obstacle was first found, and the last commit
     /// that has changed containers.
     fn continue_in(&self, new: &mut Compared) {
+        let is_redeclared = |key: Option<&ServiceKey>| {
+            let both =
+                key.and_then(|it| self.before.observed_target(it).zip(new.observed_target(it)));
+            both.is_some_and(|(before, now)| before != now)
+        };
         let origins = new.obstacles().filter_map(|(key, position)| {
-            let origin = match self.was_there(key, position) {
+            let origin = match self.was_there(key, position) && !is_redeclared(key) {
                 true => self.before.origin_of(key)?,
                 false => self.commit,
             };

@@ -18,6 +18,10 @@ pub struct Approvals {
     /// The compose services whose shown reason to wait is the request.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) waiting: BTreeSet<ServiceKey>,
+    /// The compose services for which `renew init` has found a change pending. It needs approval whatever
+    /// the settings say, since a tag that is a year old may skip major versions.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) inherited: BTreeSet<ServiceKey>,
 }
 
 /// The changes of a service that need approval.
@@ -59,6 +63,7 @@ impl Approvals {
     pub(crate) fn grant(&mut self, all: impl Iterator<Item = Approved>) {
         for approved in all {
             self.given.retain(|it| it.target.key != approved.target.key);
+            self.inherited.remove(&approved.target.key);
             self.given.push(approved);
         }
     }

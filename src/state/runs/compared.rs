@@ -66,6 +66,9 @@ pub(crate) struct Compared {
     /// The tracked files that have been written in a writable mount.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub written_files: BTreeSet<String>,
+    /// A hash of what git declares for each compose service that is only observed and differs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub observed_targets: Vec<(ServiceKey, String)>,
     /// The cause of each refusal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<(ServiceKey, String)>,
@@ -179,6 +182,11 @@ impl Compared {
             Position::Waits(StoredKey::Known(what)) => what.needs_person(),
             other => matches!(other, Position::Failed(..)),
         })
+    }
+
+    /// The hash in [`Compared::observed_targets`].
+    pub fn observed_target(&self, key: &ServiceKey) -> Option<&String> {
+        self.observed_targets.iter().find(|(own, _)| own == key).map(|(_, hash)| hash)
     }
 
     /// The commit at which an obstacle was first found. An earlier renew has not noted it.

@@ -142,6 +142,7 @@ impl Ending<'_> {
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
             // The running containers that renew has not verified, as after compose by hand.
             strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),
+            observed_targets: positions.iter().filter_map(|it| self.observed_target(it)).collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
             left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
@@ -157,6 +158,16 @@ impl Ending<'_> {
             spared_orphans: spared_orphans(&target.desired, &observation.observed),
             ..Compared::default()
         }
+    }
+
+    /// A hash of what git declares for a compose service, if its position is to be only observed.
+    fn observed_target(
+        &self,
+        (key, position): (&ServiceKey, &Position),
+    ) -> Option<(ServiceKey, String)> {
+        let declared = || self.plan.target.desired.service(key);
+        let hash = || self.record.pending.target_of(key, declared(), self.scope.now()).sha256;
+        (*position == Position::waits(WaitsFor::Mode)).then(|| (key.clone(), hash()))
     }
 
     /// Names the compose files that compose has read and git does not have, such as an override

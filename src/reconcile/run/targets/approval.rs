@@ -12,6 +12,8 @@ use super::versions::{Change, Versions};
 use super::{listed_ids, predecessors, tied};
 use crate::config::value::choice::Approval;
 use crate::decide::effective_version::{Decision, WaitList, Why};
+use crate::decide::needs::Keys;
+use crate::decide::plan::Registry;
 use crate::decide::plan::{Action, Step};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;
@@ -62,6 +64,7 @@ impl Question {
         // Start from the earlier approvals that still match what git declares.
         let approvals = self.found.insert(at.still_given(recorded));
         let actions = at.changes(&at.observation.observed);
+        approvals.inherited = still_inherited(at, &recorded.inherited, &actions);
         let mut asking = unapproved(at, &actions, approvals);
 
         // Put the question off if this run is still going to pull an image that it is about.
@@ -128,7 +131,18 @@ impl Question {
     }
 }
 
-/// The changes among `actions` to which `approval` applies, and that nobody has approved.
+/// Those of the `inherited` compose services that still have a change, or may have one.
+fn still_inherited(at: &Versions<'_>, inherited: &Keys, changes: &[Action]) -> Keys {
+    let is_unsure =
+        |key| at.image(key).is_some_and(|(_, it)| matches!(it.registry, Registry::Unknown(_)));
+    let kept = inherited
+        .iter()
+        .filter(|key| changes.iter().any(|it| it.belongs_to(key)) || is_unsure(key));
+    kept.cloned().collect()
+}
+
+/// The changes among `actions` that are inherited or to which `approval` applies, and that nobody has
+/// approved.
 fn unapproved<'a>(
     at: &Versions<'_>,
     actions: &'a [Action],
@@ -147,7 +161,9 @@ fn unapproved<'a>(
         // `Never` is a placeholder, since the setting is looked up through the change itself.
         let mut change = Change { action, approval: Approval::Never, replaces };
         change.approval = change.setting_in(at.scope.service);
-        if change.approval != Approval::Never && !is_first_deployment && !is_given {
+        let is_inherited = approvals.inherited.contains(&key);
+        if (change.approval != Approval::Never && !is_first_deployment || is_inherited) && !is_given
+        {
             changes.push(change);
         }
     }

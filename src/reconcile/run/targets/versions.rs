@@ -165,10 +165,18 @@ impl Versions<'_> {
         Some((declared, fact.into_owned()))
     }
 
+    /// Returns true if `renew init` has found a change of an action's compose service pending.
+    pub fn is_inherited(&self, action: &Action) -> bool {
+        self.observation.record.approvals.inherited.contains(&action.key())
+    }
+
     /// Returns true if a change needs a person's approval under its `approval` setting.
     pub fn needs_approval(&self, Change { action, approval, replaces }: &Change<'_>) -> bool {
         let mut replaced = replaces.iter().filter(|old| self.replaces_image(action, &old.version));
         match approval {
+            _ if self.is_inherited(action) => {
+                self.follows_git(action) || self.has_new_image(action)
+            }
             Approval::Never => false,
             Approval::Major => replaced.any(|old| self.may_be_major(action, old)),
             // A stack without a release of its own may just have been renamed, which is no change.
