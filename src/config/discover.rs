@@ -77,40 +77,63 @@ impl Config {
             .map(|(position, _)| position)
     }
 
-    /// The folder at a path, if its entry leaves the files to [`Folder::choose`].
+    /// Returns true if a pass has to choose the files of folders, discovered or written.
+    pub(crate) fn has_folders(&self) -> bool {
+        self.discovers() || self.here().any(Service::may_have_folders)
+    }
+
+    /// The folders in the `compose_files` of this host's written services.
+    pub(crate) fn listed_folders(&self) -> BTreeSet<String> {
+        self.here().flat_map(Service::folders).map(|it| it.to_string_lossy().into_owned()).collect()
+    }
+
+    /// The written services of this host that list a folder.
+    pub(crate) fn listing<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a Service> {
+        self.here().filter(move |service| service.folders().any(|it| it == Path::new(path)))
+    }
+
+    /// The folder at a path, if a service lists it or its entry leaves the files to [`Folder::choose`].
     pub(crate) fn folder<'a>(&'a self, path: &'a str) -> Option<Folder<'a>> {
-        let entry = &self.discovery.entries[self.entry_of(path)?];
-        let rules = match (&entry.template.contained, &self.repo.allowed_signers) {
-            (Some(_), _) => Rules::Contained,
-            (None, Some(_)) => Rules::Signed,
-            (None, None) => Rules::Open,
+        let mut services = Vec::from_iter(self.listing(path));
+        if services.is_empty() {
+            let entry = &self.discovery.entries[self.entry_of(path)?];
+            services.push((entry.files.is_empty() && !path.is_empty()).then_some(&entry.template)?);
+        }
+        let rules = match &self.repo.allowed_signers {
+            _ if services.iter().any(|it| it.contained.is_some()) => Rules::Contained,
+            Some(_) => Rules::Signed,
+            None => Rules::Open,
         };
-        (entry.files.is_empty() && !path.is_empty()).then_some(Folder {
-            root: &self.repo.dir,
-            path,
-            rules,
-        })
+        Some(Folder { root: &self.repo.dir, path, rules })
     }
 
     /// Returns true if the files of a service come from [`Folder::choose`], which names the unused ones too.
     pub(crate) fn has_chosen_files(&self, service: &Service) -> bool {
-        service.discovered.iter().any(|it| !it.is_file() && self.folder(&it.folder).is_some())
+        !service.chosen.is_empty()
+            || service
+                .discovered
+                .iter()
+                .any(|it| !it.is_file() && self.folder(&it.folder).is_some())
     }
 
     /// The compose project that its entry gives the stack in a folder.
     pub(crate) fn project_for(&self, folder: &str) -> Option<String> {
+        if let Some(service) = self.listing(folder).next() {
+            return service.compose_project_name.clone();
+        }
         let entry = &self.discovery.entries[self.entry_of(folder)?];
         let name = ServiceName::parse(&name_of(folder)).ok()?;
         entry.service(name, Member::new(folder, &StackFolder::default())).compose_project_name
     }
 
-    /// Hash of the settings that say for which folders files are chosen; empty without `discover`.
+    /// Hash of the settings that say for which folders files are chosen; empty if for none.
     pub(crate) fn selection_hash(&self) -> String {
-        if !self.discovers() {
+        if !self.has_folders() {
             return String::new();
         }
         let mut parts = Vec::from_iter(self.discovery.entries.iter().map(Entry::selection));
         parts.extend(self.written_folders().iter().map(|it| it.display().to_string()));
+        parts.extend(self.listed_folders());
         sha256(&parts.join("\n"))
     }
 
@@ -146,7 +169,7 @@ impl Config {
     /// Returns the configuration with the services of the last pass; before the first, with those
     /// of the working tree.
     pub(crate) fn with_known_folders(self) -> Config {
-        match self.discovers() {
+        match self.has_folders() {
             true => self.with_folders(&self.known_folders()),
             false => self,
         }
@@ -154,7 +177,7 @@ impl Config {
 
     /// Returns true if a pass has found other services since this value was made.
     pub(crate) fn is_outdated(&self) -> bool {
-        self.discovers() && !self.has_services_of(&self.known_folders())
+        self.has_folders() && !self.has_services_of(&self.known_folders())
     }
 
     fn known_folders(&self) -> Catalogue {
@@ -173,6 +196,7 @@ impl Config {
         let Matches { members, clashes } = self.matches(catalogue);
         let own = self.services.iter().filter(|service| service.discovered.is_some());
         clashes == self.discovery.clashes
+            && self.here().all(|service| service.chosen == catalogue.chosen_for(service.folders()))
             && own.clone().count() == members.len()
             && own.into_iter().all(|it| it.discovered.as_ref() == members.get(it.name.as_str()))
     }
@@ -194,6 +218,12 @@ impl Config {
         found.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut config = self.clone();
         config.services.retain(|service| service.discovered.is_none());
+        let here = [env::hostname()];
+        for service in
+            config.services.iter_mut().filter(|it| it.may_have_folders() && it.runs_on(&here))
+        {
+            service.choose(catalogue.chosen_for(service.folders()), &self.repo.dir);
+        }
         config.services.extend(found.into_iter().map(|(_, service)| service));
         config.discovery.clashes = clashes;
         config.discovery.omissions = config.omissions(catalogue);
@@ -216,6 +246,16 @@ impl Config {
         let mut found = Vec::new();
         let project_for = |folder: &str| self.project_for(folder);
         for (path, warning) in omissions::warnings(&self.repo.dir, catalogue, &project_for) {
+            if let Some(service) = self.listing(path).next() {
+                if !self.acknowledges(Some(service), &warning.cause) {
+                    found.push(Omission {
+                        entry: None,
+                        service: Some(service.name.to_string()),
+                        warning,
+                    });
+                }
+                continue;
+            }
             let Some(entry) = self.entry_of(path) else { continue };
             let template = &self.discovery.entries[entry].template;
             if claimed.contains(Path::new(path))
@@ -225,7 +265,11 @@ impl Config {
             }
             let mut services = self.services.iter();
             let service = services.find(|it| it.discovered.iter().any(|own| own.folder == *path));
-            found.push(Omission { entry, service: service.map(|it| it.name.to_string()), warning });
+            found.push(Omission {
+                entry: Some(entry),
+                service: service.map(|it| it.name.to_string()),
+                warning,
+            });
         }
         found
     }

@@ -1,12 +1,16 @@
 //! Folders in `compose_files`. Only a tree tells a folder from a file and names its files: the
-//! working tree when the configuration is loaded, the target commit in a run.
+//! working tree when the configuration is loaded, the target commit in a run. A pass then chooses the
+//! files of a folder as it does for a discovered one, so that `COMPOSE_FILE` and overrides count.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 use super::default_files::compose_files_among;
+use super::discover::catalogue::StackFolder;
 use super::sections::stack::{Entry, group, may_be_folder, presumed_file};
 use super::{Diagnostic, Loaded, Place, PlaceKind, Service, parse};
+use crate::problem::Problem;
+use crate::sys::disk::path::normal;
 
 /// Tells if a tree has a file at a path, which is relative to `repo.dir`.
 pub(crate) type HasFile<'a> = &'a dyn Fn(&Path) -> bool;
@@ -14,7 +18,33 @@ pub(crate) type HasFile<'a> = &'a dyn Fn(&Path) -> bool;
 impl Service {
     /// Returns true if its compose files depend on the tree.
     pub(crate) fn may_have_folders(&self) -> bool {
-        self.written_files.iter().flat_map(Entry::paths).any(|path| may_be_folder(path))
+        self.folders().next().is_some()
+    }
+
+    /// The paths in its `compose_files` that may be folders.
+    pub(crate) fn folders(&self) -> impl Iterator<Item = &PathBuf> {
+        self.written_files.iter().flat_map(Entry::paths).filter(|path| may_be_folder(path))
+    }
+
+    /// The first flaw that keeps one of its folders from being deployed.
+    pub(crate) fn flaw(&self) -> Option<Problem> {
+        let mut chosen = self.chosen.iter();
+        chosen.find_map(|(path, it)| Some(it.flaw.as_ref()?.problem(&path.to_string_lossy())))
+    }
+
+    /// Takes on the files that are `chosen` for its folders, which lie in `dir`.
+    pub(crate) fn choose(&mut self, chosen: BTreeMap<PathBuf, StackFolder>, dir: &Path) {
+        for (folder, stack) in &chosen {
+            // The project directory is another, and compose also reads the `.env` that led there.
+            let env = folder.join(".env");
+            if stack.files.first().is_some_and(|it| it.contains('/'))
+                && !self.variable_files.contains(&env)
+            {
+                self.variable_files.push(env);
+            }
+        }
+        self.chosen = chosen;
+        self.stacks = self.stacks_in(&|path| dir.join(path).is_file());
     }
 
     /// Its stacks in a tree. A file that a folder brings may be listed by name too, and counts once.
@@ -23,16 +53,23 @@ impl Service {
             return self.stacks.clone();
         }
         let files_of = |path: &PathBuf| {
-            let files = files_at(path, has_file);
+            let files = match self.chosen.get(path) {
+                Some(chosen) => chosen.files.iter().map(|name| normal(&path.join(name))).collect(),
+                None => files_at(path, has_file),
+            };
             // Without files a folder remains a stack, which then does not resolve.
             if files.is_empty() { vec![presumed_file(path)] } else { files }
         };
         let mut entries = Vec::new();
         for entry in &self.written_files {
-            let files = entry.paths().iter().flat_map(files_of);
+            let files = Vec::from_iter(entry.paths().iter().flat_map(files_of));
+            // A `COMPOSE_FILE` may name files in several folders, which are one stack all the same.
+            let is_in_one_folder = files.iter().all(|file| file.parent() == files[0].parent());
             match entry {
-                Entry::File(_) => entries.extend(files.map(Entry::File)),
-                Entry::Forced(_) => entries.push(Entry::Forced(files.collect())),
+                Entry::File(_) if is_in_one_folder => {
+                    entries.extend(files.into_iter().map(Entry::File))
+                }
+                Entry::File(_) | Entry::Forced(_) => entries.push(Entry::Forced(files)),
             }
         }
         let mut stacks = group(entries);

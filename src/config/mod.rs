@@ -41,6 +41,7 @@ pub use sections::self_update::{SELF_LEASE, SelfUpdate};
 pub(crate) use sections::service::VariableFile;
 pub use sections::service::{ByCommit, Health, Service, Timeouts};
 pub use sections::snapshot::Snapshot;
+pub(crate) use sections::stack::may_be_folder;
 pub use sections::verify::{Check, Verify};
 pub use value::choice::{
     FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow,

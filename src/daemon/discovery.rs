@@ -67,7 +67,7 @@ impl Daemon<'_> {
 
     /// Takes on the folders that any pass has stored, also while renew.json does not load.
     pub(super) fn follow_folders(&mut self) {
-        if !self.config.discovers() || self.stopping.is_some() {
+        if !self.config.has_folders() || self.stopping.is_some() {
             return;
         }
         let stamp = Some(self.config.stored_folders().stamp());

@@ -90,6 +90,9 @@ pub fn add_services(tree: &Tree, top_service_name: &str, draft: &mut Draft) -> R
     variables::configure(tree, draft);
     profiles::configure(tree, draft)?;
     doco_cd::keep_orphans(tree, draft);
+    for service in draft.services.iter_mut().filter(|_| draft.selection.files.is_empty()) {
+        service.is_folder = service.has_files_of_folder(&tree.top, &|_| true);
+    }
 
     patterns::add(tree, draft);
     note_strays(draft);

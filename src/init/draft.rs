@@ -139,7 +139,7 @@ impl Draft {
     /// One line for each entry: its pattern and the stacks that it finds, or its name and files.
     pub fn summary(&self) -> Vec<String> {
         let lines = self.entries().into_iter().map(|entry| match entry {
-            Entry::Written(service) => {
+            Entry::Written { service, .. } => {
                 format!("{}: {}", service.name, listed(service.compose_files.iter().flatten()))
             }
             Entry::Found { discover, names, .. } => {
@@ -152,7 +152,7 @@ impl Draft {
 
     /// The entries of `services`, in the order of a sync.
     fn entries(&self) -> Vec<Entry<'_>> {
-        let written = self.services.iter().filter(|it| !self.is_found(it)).map(Entry::Written);
+        let written = self.services.iter().filter(|it| !self.is_found(it)).map(DraftService::entry);
         written.chain(self.patterns.iter().map(|pattern| pattern.entry(&self.services))).collect()
     }
 
@@ -227,7 +227,7 @@ impl Draft {
     /// Parses the draft, and makes services of the folders that its patterns match.
     pub(crate) fn load(&self) -> Result<Loaded, Problem> {
         let loaded = config::parse(self.text().as_bytes(), &self.path);
-        let loaded = loaded.map_err(|errors| invalid(&errors))?;
+        let loaded = config::in_tree(loaded.map_err(|errors| invalid(&errors))?);
         let folders = loaded.config.folders_on_disk(&as_if_committed);
         Ok(with_working_tree(loaded, &self.path, &folders))
     }

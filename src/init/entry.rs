@@ -7,6 +7,8 @@ use serde::Serialize;
 
 use super::discover::tree::{folder_of, name_of};
 use crate::config::discover;
+use crate::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
+use crate::config::may_be_folder;
 use crate::config::value::path::FOLDER;
 
 /// The `mode` in which nothing is changed.
@@ -19,7 +21,13 @@ pub type Fields = BTreeMap<&'static str, String>;
 #[derive(Serialize)]
 #[serde(untagged)]
 pub enum Entry<'d> {
-    Written(&'d DraftService),
+    Written {
+        name: &'d str,
+        #[serde(serialize_with = "flat_if_possible")]
+        compose_files: Vec<Vec<PathBuf>>,
+        #[serde(flatten)]
+        service: &'d DraftService,
+    },
     Found {
         discover: String,
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -42,9 +50,13 @@ pub enum Entry<'d> {
 /// A stack; the fields that are written are those of renew.json.
 #[derive(Default, Serialize)]
 pub struct DraftService {
+    #[serde(skip)]
     pub name: String,
-    #[serde(serialize_with = "flat_if_possible")]
+    #[serde(skip)]
     pub compose_files: Vec<Vec<PathBuf>>,
+    /// True if compose picks these very files in their folder, which is then written in their place.
+    #[serde(skip)]
+    pub is_folder: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,6 +91,26 @@ impl DraftService {
     /// A stack of these files, without a name.
     pub fn of(files: Vec<PathBuf>) -> Self {
         DraftService { compose_files: vec![files], ..DraftService::default() }
+    }
+
+    /// Its own entry.
+    pub fn entry(&self) -> Entry<'_> {
+        let folder =
+            if self.folder().as_os_str().is_empty() { Path::new(".") } else { self.folder() };
+        let compose_files =
+            if self.is_folder { vec![vec![folder.to_owned()]] } else { self.compose_files.clone() };
+        Entry::Written { name: &self.name, compose_files, service: self }
+    }
+
+    /// Returns true if compose picks its files in a tree at `top`, given the files that `count`.
+    pub fn has_files_of_folder(&self, top: &Path, count: &dyn Fn(&Path) -> bool) -> bool {
+        let Some(path) = self.folder().to_str().filter(|_| may_be_folder(self.folder())) else {
+            return false;
+        };
+        let folder = Folder { root: top, path, rules: Rules::Open };
+        let choice = folder.choose(&folder.as_checked_out(count), &Choice::default(), &NoEvidence);
+        let files = Vec::from_iter(choice.files.iter().map(|name| file_in(path, name)));
+        choice.flaw.is_none() && self.compose_files == [files]
     }
 
     /// Its project directory.

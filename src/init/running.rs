@@ -190,6 +190,15 @@ pub fn add_services(
 
             ..DraftService::of(files)
         };
+        // A file that git lacks does not count by itself where a container can write it.
+        let mut mounts = stack.containers.iter().flat_map(|one| &one.mounts);
+        let is_writable = mounts.any(|it| {
+            it.writable && stack.scope.directory.starts_with(real(Path::new(&it.source)))
+        });
+        let counts =
+            |file: &Path| !is_writable || git.inside(file).is_some_and(|it| tracked.has(it));
+        service.is_folder = service.has_files_of_folder(&tree.top, &counts);
+        notes.extend(note_on_old_names(tree, stack, &service));
         add_env_files(tree, &stack.scope, &mut service, &mut notes);
         if let Some(why) = old_tool::examine(tree, &mut service, draft) {
             draft.notes.push(format!("left out {}: {why}", stack.project));
@@ -222,6 +231,23 @@ pub fn add_services(
             || service.compose_project_name.as_ref().is_some_and(|it| parents.contains(it));
     }
     Ok(())
+}
+
+/// Warns that a container of compose 1 gets another name with its first change.
+fn note_on_old_names(tree: &Tree, stack: &RunningStack, service: &DraftService) -> Option<String> {
+    let is_kept = tree.variable(service.folder(), "COMPOSE_COMPATIBILITY").is_some();
+    let has_old_name =
+        |it: &&Container| it.name.starts_with(&format!("{}_{}_", it.project, it.compose_service));
+    let old = stack
+        .containers
+        .iter()
+        .filter(|it| !is_kept && it.compose_version().starts_with("1."))
+        .find(has_old_name)?;
+    Some(format!(
+        "compose 1 has named its containers like {}, and new ones get `-` for `_`. If anything uses these \
+         names, put COMPOSE_COMPATIBILITY=true into its .env",
+        old.name
+    ))
 }
 
 /// The containers with which compose services share a namespace by name.

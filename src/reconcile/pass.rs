@@ -177,7 +177,7 @@ fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
 /// Returns the configuration with the services that the next sync would discover. If the repository
 /// cannot be read, the stack folders that are known already are used.
 pub(crate) fn with_incoming_folders(clients: &Clients<'_>, config: Config) -> Config {
-    if !config.discovers() {
+    if !config.has_folders() {
         return config;
     }
     let request = PassRequest::for_all(&config);

@@ -38,7 +38,7 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 
 use crate::config::Service;
-use crate::config::discover::StackFolder;
+use crate::config::discover::Catalogue;
 use crate::docker::compose::{Compose, Scope, TempFile, with_all_required};
 use crate::git::{self, Commit, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
@@ -114,7 +114,7 @@ pub struct ResolverMemory {
     /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
     /// The stack folders of the commit, if the configuration was loaded with other ones.
-    pub(crate) newer_folders: BTreeMap<String, StackFolder>,
+    pub(crate) newer_catalogue: Option<Catalogue>,
     /// The ids of the mounted files and folders in which earlier models have found no LFS pointer.
     without_pointers: RefCell<BTreeSet<String>>,
     /// The results of `env_command` by service, and of `decrypt_command` by service and file.

@@ -187,6 +187,23 @@ impl Catalogue {
         self.choices.insert(folder, choice);
     }
 
+    /// The files that are chosen for those of some folders that have any.
+    pub fn chosen_for<'p>(
+        &self,
+        folders: impl Iterator<Item = &'p PathBuf>,
+    ) -> BTreeMap<PathBuf, StackFolder> {
+        let mut chosen = BTreeMap::new();
+        for folder in folders {
+            let choice =
+                self.choices.get(&*folder.to_string_lossy()).filter(|it| !it.files.is_empty());
+            if let Some(Choice { files, flaw, .. }) = choice.cloned() {
+                chosen
+                    .insert(folder.clone(), StackFolder { files, flaw, ..StackFolder::default() });
+            }
+        }
+        chosen
+    }
+
     /// Enters a file that a pattern selects, with its `content` if that can be read.
     pub fn enter_file(&mut self, file: String, content: Option<&[u8]>) {
         let text = content.map(String::from_utf8_lossy);

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::{Catalogue, Entry, Omission};
 use crate::config::diagnostic::Sink;
+use crate::config::place::Place;
 use crate::config::sections::stack::Mark;
 use crate::config::value::ValueError;
 use crate::config::{Config, Diagnostic, Loaded, PlaceKind, places};
@@ -17,10 +18,11 @@ pub(crate) fn with_working_tree(
     path_as_given: &Path,
     folders: &Catalogue,
 ) -> Loaded {
-    if !loaded.config.discovers() {
+    if !loaded.config.has_folders() {
         return loaded;
     }
     loaded.config = loaded.config.with_folders(folders);
+    place_chosen_files(&mut loaded);
     let (config, mut marks) = (&loaded.config, Vec::new());
     let mut matched_nothing = vec![true; config.discovery.entries.len()];
     for (index, service) in config.services.iter().enumerate() {
@@ -54,6 +56,10 @@ pub(crate) fn with_working_tree(
         }
     }
     for Omission { entry, service, warning } in &config.discovery.omissions {
+        let Some(entry) = entry else {
+            loaded.warnings.push(Diagnostic::of_problem(path_as_given, warning));
+            continue;
+        };
         let Entry { position: (path, offset), pattern, .. } = &config.discovery.entries[*entry];
         let mut sink = Sink::default();
         sink.warning(*offset, path, ValueError::new(&warning.message, &warning.resolution));
@@ -67,6 +73,21 @@ pub(crate) fn with_working_tree(
     }
     loaded.places.extend(places(marks, &loaded.text));
     loaded
+}
+
+/// Gives the chosen files of written services the position of their `compose_files`.
+fn place_chosen_files(Loaded { config, places, .. }: &mut Loaded) {
+    for (index, service) in
+        config.services.iter().enumerate().filter(|(_, it)| !it.chosen.is_empty())
+    {
+        let is_file =
+            |it: &mut Place| it.service == index && matches!(it.subject, PlaceKind::ComposeFile(_));
+        let written = Vec::from_iter(places.extract_if(.., is_file));
+        for subject in service.stacks.concat().into_iter().map(PlaceKind::ComposeFile) {
+            let own = written.iter().find(|it| it.subject == subject).or(written.first());
+            places.extend(own.map(|place| Place { subject, ..place.clone() }));
+        }
+    }
 }
 
 fn no_match_warning(config: &Config, entry: &Entry) -> Option<ValueError> {

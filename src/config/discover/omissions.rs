@@ -11,8 +11,8 @@ use crate::sys::disk::fs::paths_in;
 /// A file or a `COMPOSE_FILE` that compose would take, and renew does not.
 #[derive(Debug, Clone)]
 pub(crate) struct Omission {
-    /// The position of the entry that selects it.
-    pub entry: usize,
+    /// The position of the entry that selects it; `None` in a folder that a service lists.
+    pub entry: Option<usize>,
     /// The service of its folder, if that has one.
     pub service: Option<String>,
     pub warning: Problem,

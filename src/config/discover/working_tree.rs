@@ -27,6 +27,9 @@ impl Config {
                 }
             }
         }
+        for path in self.listed_folders() {
+            found.choices.extend(self.folder(&path).map(|it| (path.clone(), choose_files(it))));
+        }
         found
     }
 }

@@ -9,6 +9,7 @@ use super::lease::{self, Lease};
 use super::schedule::read_schedule;
 use super::verify::{self, Verify};
 use crate::config::discover::catalogue::Member;
+use crate::config::discover::catalogue::StackFolder;
 use crate::config::place::PlaceKind;
 use crate::config::read::{Found, Reader};
 use crate::config::sections::policy::EffectivePolicy;
@@ -46,6 +47,8 @@ pub struct Service {
     pub stacks: Vec<Vec<PathBuf>>,
     /// The entries of `compose_files`, with their folders.
     pub written_files: Vec<stack::Entry>,
+    /// The files that have been chosen for the folders among those.
+    pub(crate) chosen: BTreeMap<PathBuf, StackFolder>,
     /// The hosts on which it exists; all if empty. See [`Service::runs_on`].
     pub hosts: Vec<HostGlob>,
     /// Compose profiles to enable.
@@ -339,6 +342,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         name: ServiceName::default(),
         stacks: Vec::new(),
         written_files: Vec::new(),
+        chosen: BTreeMap::new(),
         hosts: hosts(reader),
         profiles: reader.set("profiles", name::profile).unwrap_or_default(),
         schedule_text: reader.text("schedule", |text| Ok(text.to_owned())),

@@ -131,7 +131,11 @@ fn config_in_target(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Problem> {
 fn compose_files(cx: &Context<'_>, service: &Service) -> Option<String> {
     // A discovered service has a flaw if its files keep it from being deployed.
     let is_flawed = service.discovered.as_ref().is_some_and(|member| member.flaw.is_some());
-    if is_flawed || service.has_left_git() || !service.env_command.is_empty() {
+    if is_flawed
+        || service.flaw().is_some()
+        || service.has_left_git()
+        || !service.env_command.is_empty()
+    {
         return None;
     }
     // The files are known already, unless the entry names a folder in which they have to be found.

@@ -324,7 +324,7 @@ impl Pass {
         // stack folders than the configuration was loaded with.
         let newer_catalogue = cx.folders().store(&lock)?;
         let folders_are_current = newer_catalogue.is_none();
-        cx.resolver.memory.newer_folders = newer_catalogue.unwrap_or_default().folders;
+        cx.resolver.memory.newer_catalogue = newer_catalogue;
         let services_are_current =
             folders_are_current && !(config_moved && request.restart == Restart::Allowed);
         // The description of the commit for `renew status` lists the services, so it waits for a

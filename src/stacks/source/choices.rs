@@ -20,6 +20,7 @@ use crate::config::discover::{Catalogue, Choice, Folder, InGit, NoEvidence, file
 use crate::config::{Config, tree_top};
 use crate::git::{self, EntryKind, Git, Listing, Move, Tracked};
 use crate::problem::{Problem, Trouble};
+use crate::state::STACKS_MAX;
 use crate::state::StateDir;
 use crate::sys::disk::fs::{Stamp, real};
 use crate::sys::disk::path::{is_yaml, normal};
@@ -126,7 +127,8 @@ impl Choices<'_> {
         moving.any(|path| ends.iter().any(|end| end.starts_with(&path)))
     }
 
-    /// Lists the folders that may be stacks: `discover` selects them, no entry written out in
+    /// Lists the folders in `compose_files`, and those that may be stacks: `discover` selects them,
+    /// no entry written out in
     /// renew.json has them, and an `.env` or a YAML file lies in or below them.
     fn candidates(&self, target: &ListedTree<'_>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
@@ -137,7 +139,7 @@ impl Choices<'_> {
             }
         }
         let claimed = self.config.written_folders();
-        let mut paths = BTreeSet::new();
+        let mut paths = self.config.listed_folders();
         for (path, _) in target.ways_to(&found) {
             if let Ok(path) = path.strip_prefix(self.git.base())
                 && !claimed.contains(path)
@@ -293,8 +295,18 @@ fn earlier_choice(
         return stored.clone();
     }
     // The cached model, which is compose's output for the stack, names the files that it came from.
-    let model = StateDir::at(&config.state_dir).cached(&name_of(folder.path), 0);
-    let top = tree_top(folder.root);
+    let (state, top) = (StateDir::at(&config.state_dir), tree_top(folder.root));
+    let model = match config.listing(folder.path).next() {
+        None => state.cached(&name_of(folder.path), 0),
+        Some(service) => {
+            let mut models =
+                (0..STACKS_MAX).map_while(|at| state.cached(service.name.as_str(), at));
+            let is_in_folder = |file: &PathBuf| {
+                real(&top.join(file).with_file_name("")) == real(&folder.place(""))
+            };
+            models.find(|model| model.files().first().is_some_and(is_in_folder))
+        }
+    };
     let mut files = Vec::new();
     for file in model.iter().flat_map(|it| it.files()) {
         files.extend(top.join(file).strip_prefix(real(folder.root)).map(|it| folder.name_of(it)));

@@ -63,7 +63,12 @@ impl<'a> EngineEvidence<'a> {
         if let Some(project) = self.config.project_for(folder) {
             return vec![project];
         }
-        let record = StateDir::at(&self.config.state_dir).record(&name_of(folder));
+        let name = self
+            .config
+            .listing(folder)
+            .next()
+            .map_or_else(|| name_of(folder), |it| it.name.to_string());
+        let record = StateDir::at(&self.config.state_dir).record(&name);
         record.unwrap_or_default().projects.into_keys().collect()
     }
 }

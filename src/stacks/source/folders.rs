@@ -66,8 +66,8 @@ impl Folders<'_> {
     /// Fails if git cannot list the target.
     pub fn store(&self, lock: &Lock) -> Result<Option<Catalogue>, Problem> {
         // The target has no `listing` (of its paths) if an earlier pass has already seen it, or if
-        // the pass falls back to it. Without `discover`, there is then nothing to update.
-        if !self.config.discovers() && self.choice.listing.is_none() {
+        // the pass falls back to it. Without folders, there is then nothing to update.
+        if !self.config.has_folders() && self.choice.listing.is_none() {
             return Ok(None);
         }
         let stored = self.config.stored_folders().load();
@@ -86,7 +86,7 @@ impl Folders<'_> {
     /// Fails if git cannot list the target.
     pub fn preview(&self) -> Result<Catalogue, Problem> {
         match self.config.stored_folders().load() {
-            None if !self.config.discovers() && self.choice.listing.is_none() => {
+            None if !self.config.has_folders() && self.choice.listing.is_none() => {
                 Ok(Catalogue::default())
             }
             stored => self.after(stored),
@@ -96,9 +96,9 @@ impl Folders<'_> {
     /// Computes the catalogue of the target from the `stored` catalogue of an earlier pass.
     fn after(&self, stored: Option<Catalogue>) -> Result<Catalogue, Problem> {
         let Folders { config, git, choice, .. } = self;
-        // Without `discover` no tree id is stored, so that most commits leave the catalogue as it
+        // Without folders no tree id is stored, so that most commits leave the catalogue as it
         // is.
-        let tree = if config.discovers() { choice.target.tree.as_str() } else { "" };
+        let tree = if config.has_folders() { choice.target.tree.as_str() } else { "" };
         // These two values sum up the settings of renew.json that the catalogue depends on.
         let choice_of_files = config.choice_of_files();
         let selection = config.selection_hash();
@@ -178,14 +178,17 @@ impl Folders<'_> {
         choices: &Choices<'_>,
     ) -> Result<Catalogue, Problem> {
         let links =
-            if self.config.discovers() { self.git.links(listing)? } else { BTreeMap::new() };
+            if self.config.has_folders() { self.git.links(listing)? } else { BTreeMap::new() };
         let target = ListedTree { id: &self.choice.target.tree, listing, links };
         // Find stacks by the names of their files. With `discover`, then apply overrides and
         // `COMPOSE_FILE`, and add the stacks that are single files.
         let mut found = Catalogue::of_folders(self.stack_folders(&target));
-        if self.config.discovers() {
+        if self.config.has_folders() {
             for (folder, choice) in choices.of(&target)? {
-                found.enter(folder, choice);
+                match self.config.listing(&folder).count() {
+                    0 => found.enter(folder, choice),
+                    _ => drop(found.choices.insert(folder, choice)),
+                }
             }
             self.add_stack_files(&target, &choices.old.folders, &mut found)?;
         }

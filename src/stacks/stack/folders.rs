@@ -35,7 +35,8 @@ impl TargetFiles {
         // A discovered service has one stack, whose files discovery has listed. Prefer the list of
         // the target if that is newer.
         if let Some(Member { folder, files, flaw, .. }) = &service.discovered {
-            let newer = resolver.memory.newer_folders.get(folder);
+            let newer =
+                resolver.memory.newer_catalogue.as_ref().and_then(|it| it.folders.get(folder));
             let files = newer.map_or(files, |it| &it.files);
             let flaw = newer.map_or(flaw, |it| &it.flaw);
             return TargetFiles {
@@ -47,6 +48,10 @@ impl TargetFiles {
         if !service.may_have_folders() {
             return TargetFiles { stacks: service.stacks.clone(), ..TargetFiles::default() };
         }
+        let newer =
+            resolver.memory.newer_catalogue.as_ref().map(|it| it.chosen_for(service.folders()));
+        let newer = newer.map(|chosen| Service { chosen, ..service.clone() });
+        let service = newer.as_ref().unwrap_or(service);
         let stored_answers = FolderFiles::of(state, service.name.as_str());
         let key = |path: &Path| resolver.git().base().join(path).to_string_lossy().into_owned();
         // `stacks_in` replaces each folder with its compose files, and asks the closure which files
@@ -75,7 +80,7 @@ impl TargetFiles {
         TargetFiles {
             stacks,
             earlier,
-            problem: None,
+            problem: service.flaw(),
             unstored: (found != stored_answers).then_some(found),
         }
     }
@@ -89,14 +94,18 @@ impl TargetFiles {
         base: &Path,
         state: &StateDir,
     ) -> Option<Vec<PathBuf>> {
-        let Some(member) = &service.discovered else { return self.earlier.get(index).cloned() };
-        // For a discovered service, take the files of the cached model. They count only if one of
-        // them lies in the service's present folder.
+        if service.discovered.is_none() && service.chosen.is_empty() {
+            return self.earlier.get(index).cloned();
+        }
+        // Where a pass has chosen the files, take those of the cached model. They count only if one
+        // of them lies in a present folder of the service.
         let mut files = Vec::new();
         for file in state.cached(service.name.as_str(), index)?.files() {
             files.push(file.strip_prefix(base).ok()?.to_owned());
         }
-        files.iter().any(|file| file.starts_with(&member.folder)).then_some(files)
+        let discovered = service.discovered.iter().map(|it| Path::new(&it.folder));
+        let mut folders = discovered.chain(service.chosen.keys().map(PathBuf::as_path));
+        folders.any(|folder| files.iter().any(|file| file.starts_with(folder))).then_some(files)
     }
 
     /// Stores git's answers, once the stacks have resolved. Does nothing without the service's
