@@ -277,7 +277,7 @@ fn images_of(
     let ImageScope { clients, service, stacks, desired, fallback, containers } = scope;
     let sources = Sources::of(stacks, service);
     let aging = Aging::of(desired, &sources);
-    let scan = ImageScan { clients, service, aging: &aging, containers };
+    let scan = ImageScan { clients, service, stacks, aging: &aging, containers };
     // Look up the local images and their tags. If both use a reference, the facts for `desired`
     // replace those for the fallback.
     let mut images = BTreeMap::new();

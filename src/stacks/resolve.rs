@@ -297,14 +297,15 @@ impl<'a> Resolver<'a> {
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let recipes = recipe::of_model(self.git, export, view)?;
-        // Mounted paths and build inputs count for the cache with everything below them.
-        let mut whole = mounted.all.clone();
-        whole.extend(recipes.values().flat_map(|recipe| recipe.paths.values().cloned()));
+
+        let compose_text = export.compose_text(&opened);
+        let commit = footprint::named_commit(self.revision.commit, &compose_text, &all_texts);
+        let whole = footprint::whole_paths(&mounted.all, &recipes, commit.as_ref());
         let services = self.services(&detour.scope, &model)?;
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
-        let compose_text = export.compose_text(&opened);
         Ok(Resolved {
             key,
+            commit,
             spec: spec.key_text(),
             made_at: now,
             services,

@@ -96,6 +96,9 @@ pub struct Resolved {
     /// The places of `x-renew` in its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<SettingsPlaces>,
+    /// The commit, if its files name [`Resolved::COMMIT`]. It then holds for no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// The warnings that compose printed.
     pub warnings: Vec<String>,
     /// The unset variables that each compose service uses.
@@ -144,6 +147,14 @@ pub struct UnsetVariable {
 }
 
 impl Resolved {
+    /// The variable in which compose files get the id of their commit.
+    pub(crate) const COMMIT: &str = "RENEW_COMMIT";
+
+    /// That variable, for compose.
+    pub(crate) fn variables_of(commit: Option<&String>) -> BTreeMap<String, String> {
+        commit.iter().map(|id| (Resolved::COMMIT.to_owned(), (*id).clone())).collect()
+    }
+
     /// The compose files of its `spec`, from the root of the working tree. They are the first list in
     /// that text, which reads as JSON unless a name has unprintable characters.
     pub(crate) fn files(&self) -> Vec<PathBuf> {

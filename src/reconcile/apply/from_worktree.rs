@@ -42,6 +42,7 @@ use crate::stacks::model::storage::private_paths::refuse_private;
 use crate::stacks::model::{Model, variables};
 use crate::stacks::resolve::spec::{DEADLINE, env_files};
 use crate::stacks::stack::Stack;
+use crate::state::Resolved;
 use crate::state::ServiceRecord;
 use crate::sys::disk::fs::{Stamp, read_own, real};
 use crate::sys::exec::Done;
@@ -213,6 +214,7 @@ fn worktree_scope(apply: &Apply<'_>, stack: &Stack, names: &[&str]) -> Option<Sc
         files,
         env_files,
         profiles: stack.spec.profiles.clone(),
+        variables: Resolved::variables_of(stack.resolved.commit.as_ref()),
         ..Scope::default()
     };
     let matches = is_as_resolved(apply, stack) || reads_as_planned(apply, &scope, stack, names);

@@ -16,6 +16,8 @@ pub mod origin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
+
 use crate::clients::Clients;
 use crate::config::{ImageCheck, Service};
 use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
@@ -25,6 +27,8 @@ use crate::docker::engine::{Container, Image, ImageId};
 use crate::docker::reference::{Named, Reference};
 use crate::maps::IntoMap;
 use crate::problem::Problem;
+use crate::stacks::model::build::Supplier;
+use crate::stacks::stack::{Stack, Stacks};
 use crate::state::Record;
 use aging::Aging;
 use local_image::{claims_of, is_here, parse, platform_of, suits};
@@ -34,6 +38,7 @@ use origin::Origin;
 pub(super) struct ImageScan<'a> {
     pub clients: &'a Clients<'a>,
     pub service: &'a Service,
+    pub stacks: &'a Stacks,
     pub aging: &'a Aging<'a>,
     pub containers: &'a [Container],
 }
@@ -47,7 +52,7 @@ impl ImageScan<'_> {
         bases: &BTreeMap<&str, ImageCheck>,
         record: &Record,
     ) -> Result<BTreeMap<String, ImageFact>, Problem> {
-        let ImageScan { clients, service, aging, containers } = *self;
+        let ImageScan { clients, service, stacks, aging, containers } = *self;
         // List the references, each with whether its registry is due to be asked.
         let mut wanted: BTreeMap<&str, bool> = BTreeMap::new();
         let now = clients.clock.now();
@@ -102,6 +107,7 @@ impl ImageScan<'_> {
                     && users().any(|it| image.is_some_and(|image| image.id != it.image_id));
                 let mut age_max =
                     if may_await_lease { Duration::ZERO } else { service.image_check_every };
+                age_max = age_max.min(age_of_sources(stacks, name, now));
                 // Once the wait for `image_min_age` has ended, only an answer from after that
                 // counts.
                 if let Some(at) = aging.wait_ended_at(name, record, now) {
@@ -123,6 +129,17 @@ impl ImageScan<'_> {
         }
         Ok(facts)
     }
+}
+
+/// The time since a commit has last touched a stack that has the sources of an image which CI builds.
+/// An older answer of the registry may name the image of the commit before.
+fn age_of_sources(stacks: &Stacks, image: &str, now: DateTime<Utc>) -> Duration {
+    let has_sources = |stack: &&Stack| {
+        let mut pulled = stack.suppliers.iter().filter(|(_, it)| **it == Supplier::Registry);
+        pulled.any(|(name, _)| stack.model().service(name).is_some_and(|it| it["image"] == image))
+    };
+    let resolved_at = stacks.list.iter().filter(has_sources).map(|it| it.resolved.made_at).max();
+    resolved_at.map_or(Duration::MAX, |at| (now - at).to_std().unwrap_or_default())
 }
 
 /// The image that renew has pulled for a reference under a private name, while the tag still names

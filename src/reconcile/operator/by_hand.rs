@@ -25,6 +25,7 @@ use crate::stacks::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::stacks::resolve::{Resolver, Revision};
 use crate::stacks::source::open::{check_container, open};
 use crate::stacks::source::target;
+use crate::state::Resolved;
 use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;
@@ -248,6 +249,12 @@ fn fetches(state: &StateDir, service: &Service) -> bool {
 /// The options of each stack of a service, with this env file.
 pub(super) fn scopes(config: &Config, service: &Service, env_file: Option<&Path>) -> Vec<Scope> {
     let here = real(&config.repo.dir);
+    let record = StateDir::at(&config.state_dir).record(service.name.as_str()).ok();
+    let released = record.map(|it| it.commit).filter(|commit| !commit.is_empty());
     let stacks = service.stacks.iter();
-    stacks.map(|files| scope_in_tree(service, files, &here, env_file.map(PathBuf::from))).collect()
+    let scopes =
+        stacks.map(|files| scope_in_tree(service, files, &here, env_file.map(PathBuf::from)));
+    scopes
+        .map(|scope| Scope { variables: Resolved::variables_of(released.as_ref()), ..scope })
+        .collect()
 }

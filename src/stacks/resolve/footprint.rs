@@ -22,14 +22,17 @@
 //!
 //! If renew cannot tell which files compose reads, the footprint is the whole tree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::PathBuf;
 
 use super::export::Export;
 use super::spec::StackSpec;
+use crate::git::Commit;
 use crate::git::{self, EntryKind, Git, Listing};
 use crate::key_text::KeyText;
 use crate::state::Footprint;
+use crate::state::{Recipe, Resolved};
 use crate::sys::sha256::sha256;
 
 /// Returns the footprint of the stack that was just resolved in the `export` of `tree`.
@@ -58,6 +61,27 @@ pub fn take(
         sha256: String::new(),
     };
     Footprint { sha256: hash(git, &footprint, tree, export.listing()), ..footprint }
+}
+
+/// The id of the `commit`, if the compose files or the `other_texts` of a stack name its variable.
+pub fn named_commit(
+    commit: &Commit,
+    compose_text: &str,
+    other_texts: &[(PathBuf, String)],
+) -> Option<String> {
+    let mut texts = other_texts.iter().map(|(_, text)| text.as_str()).chain([compose_text]);
+    texts.any(|text| text.contains(Resolved::COMMIT)).then(|| commit.id.clone())
+}
+
+/// The paths that count with everything below them: those that are mounted or built, and the root for
+/// a stack that names its `commit`.
+pub fn whole_paths(
+    mounted: &BTreeSet<String>,
+    recipes: &BTreeMap<String, Recipe>,
+    commit: Option<&String>,
+) -> BTreeSet<String> {
+    let built = recipes.values().flat_map(|recipe| recipe.paths.values());
+    mounted.iter().chain(built).cloned().chain(commit.map(|_| String::new())).collect()
 }
 
 /// Hashes what `tree` has at the paths of a `footprint`.

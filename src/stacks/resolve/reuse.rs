@@ -49,6 +49,7 @@ pub fn is_current(
     // if the stack's files are unknown, and notices an env file that appears on the host. The last
     // condition checks the files of the commit.
     cached.is_valid(&resolver.key(spec, env), now)
+        && cached.commit.as_ref().is_none_or(|id| *id == resolver.revision.commit.id)
         && footprint.env_names.as_ref().is_none_or(|names| *names == env_names(resolver.git, spec))
         && (footprint.tree == resolver.revision.commit.tree
             || unchanged(resolver, None).contains(&footprint.sha256))

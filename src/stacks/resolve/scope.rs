@@ -9,6 +9,7 @@ use crate::docker::compose::{Scope, TempFile};
 use crate::git::{Commit, Git};
 use crate::problem::{Cause, Problem};
 use crate::stacks::source::target::short;
+use crate::state::Resolved;
 
 /// Checks that the files of a stack are usable, and returns the arguments for compose.
 pub(super) fn in_export(
@@ -57,6 +58,7 @@ pub(super) fn in_export(
         profiles: spec.profiles.clone(),
         pwd: Some(spec.folder_in(git.top())),
         directory,
+        variables: Resolved::variables_of(Some(&commit.id)),
         ..Scope::default()
     })
 }

@@ -161,6 +161,7 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         unset: BTreeMap::new(),
         encrypted: BTreeMap::new(),
         sealed: BTreeMap::new(),
+        commit: None,
         ..successor.resolved.clone()
     };
     Stack::with_hashed_inputs(spec, resolved)
