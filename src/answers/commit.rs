@@ -216,9 +216,10 @@ fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
     caveats
 }
 
-/// Names the tracked files of a service that keep this host's content, with both ways out.
+/// Names the tracked files of a service that keep this host's content, with both ways out. Under `git_wins`
+/// there is nothing to do.
 fn written_files(service: &ServiceAnswers) -> Option<String> {
-    let files = Vec::from_iter(service.written_files.iter().cloned());
+    let files = Vec::from_iter(service.written_files.difference(&service.ceded_files).cloned());
     let (was, it) = match files.len() {
         0 => return None,
         1 => ("was", "it"),

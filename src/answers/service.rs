@@ -62,6 +62,8 @@ pub(crate) struct ServiceAnswers {
     pub overrides: BTreeSet<String>,
     /// The tracked files that have been written in a writable mount.
     pub written_files: BTreeSet<String>,
+    /// The files that `git_wins` lists.
+    pub ceded_files: BTreeSet<String>,
     /// Its sites, with their last replies.
     pub sites: KnownSites,
     /// The compose services whose site has died between changes, each with a sentence on that.
@@ -210,6 +212,7 @@ impl ServiceAnswers {
             change,
             overrides: compared.overrides,
             written_files: compared.written_files,
+            ceded_files: compared.ceded_files,
             observed_own_project: compared.observed_own_project,
             refusals: compared.refusals,
             seen_strangers: compared.strangers,

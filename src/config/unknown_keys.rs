@@ -184,6 +184,9 @@ fn unknown_key(shape: &Shape, path: &str, key: &str) -> ValueError {
     let mut usual = FIELDS.iter().filter(|field| field.path != "outdated.schedule");
     let elsewhere = usual.find(|field| field.path.split(['.', '[']).any(|p| p == key));
     match elsewhere {
+        Some(field) if field.path == key => {
+            ValueError::new(message, "it belongs at the top of the file")
+        }
         Some(field) => ValueError::new(message, format!("there is a field {}", field.path)),
         None => ValueError::new(message, "keys of your own start with \"x-\""),
     }

@@ -78,6 +78,13 @@ pub enum Event<'a> {
         /// The change in words.
         message: &'a str,
     },
+    /// An old version has failed in a rollback, and the run goes on. People must not wait for its end.
+    RollbackFailed {
+        /// The service.
+        service: &'a str,
+        /// The failure, and what to do.
+        problem: &'a Problem,
+    },
     /// The state of a part of renew that works outside of runs.
     Component {
         /// Its name.

@@ -109,6 +109,12 @@ impl<'a> News<'a> {
             Event::Announcement { reason, message } => {
                 self.add(EventName::Changed, None, message).reason = reason.to_owned();
             }
+            Event::RollbackFailed { service, problem } => {
+                let line = self.add(EventName::Failed, Some(service), &hide(&problem.message));
+                (line.reason, line.resolution) =
+                    (problem.cause.key().to_owned(), hide(&problem.resolution));
+                line.title = Some("could not be rolled back".to_owned());
+            }
             Event::Component { name, problem } => {
                 let found = problem.map(|problem| Lasting::of(problem, Outcome::Failed));
                 self.set(Concern::Component(name.to_owned()), found.as_ref());

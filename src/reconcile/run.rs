@@ -156,7 +156,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 13. Verify
         Stage::Verify(verifying) => match verifying.advance(scope, plan, record, applied)? {
-            None => Stage::record_or_roll_back(scope, plan, record, applied)?,
+            None => Stage::record_or_roll_back(scope, plan, record, applied, report)?,
             Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, applied, report)?,
         },
         // 14. Roll back

@@ -6,6 +6,8 @@ mod markup;
 mod row;
 mod tone;
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Local, Utc};
@@ -161,7 +163,9 @@ fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Card
     let good = answers().filter(|it| it.is_green()).count();
     let deploying = answers().filter(|it| it.is_deploying()).count();
     let urgent = cards.urgent.iter().filter(|it| !is_deployed(status, it)).count();
-    let later = all.with(Urgency::CanWait).chain(all.with(Urgency::Decision)).count();
+    let later = all.with(Urgency::Decision).count();
+    let went_back =
+        BTreeSet::from_iter(all.with(Urgency::CanWait).flat_map(|it| &it.words.service));
     let is_unknown = all.with(Urgency::Shown).any(|it| it.kind == Kind::UnknownHealth);
     let total = config.here().count();
     let services = if total == 1 { "service" } else { "services" };
@@ -171,6 +175,8 @@ fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Card
         (0, count @ 1.., ..) => format!("{count} not working"),
         (0, 0, count @ 1.., _) => format!("{count} being deployed"),
         _ if is_unknown => "health not known".to_owned(),
+        _ if went_back.len() > 1 => format!("{} were rolled back", went_back.len()),
+        _ if let Some(name) = went_back.first() => format!("{name} was rolled back"),
         (.., 1) => "1 thing can wait".to_owned(),
         (.., count @ 2..) => format!("{count} things can wait"),
         _ if all.has_stop() => "something is stopped".to_owned(),

@@ -112,6 +112,10 @@ mod git {
     mod written;
     mod written_files;
 }
+mod green {
+    mod after_ci;
+    mod commits;
+}
 mod handover {
     mod main_cases;
     mod one_writer;
@@ -242,7 +246,7 @@ mod small_host {
     mod power;
 }
 mod team {
-    mod guide;
+    pub mod guide;
     mod validate;
 }
 mod verify {

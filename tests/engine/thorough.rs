@@ -137,6 +137,13 @@ mod git {
     mod written_cases;
     mod written_configs;
 }
+mod green {
+
+    mod builds;
+    mod endings;
+    mod removals;
+    mod takeovers;
+}
 mod handover {
     pub mod data;
     pub mod ports;

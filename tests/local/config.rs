@@ -68,7 +68,8 @@ fn the_smallest_file_has_every_default() {
     assert_eq!((on.image, on.config, on.files, on.unhealthy), (true, true, true, false));
     assert_eq!(web.verify.timeout, Duration::from_secs(120));
     assert_eq!(web.timeouts.pull, Duration::from_secs(900));
-    assert_eq!((web.keep_releases, web.prune_images, web.remove_orphans), (2, true, false));
+    assert_eq!((web.keep_releases, web.prune_images), (2, true));
+    assert_eq!(web.orphans, renew::decide::plan::Orphans::Own);
     assert_eq!((web.health.peers_required, web.lease.is_none()), (0, true));
 }
 

@@ -222,9 +222,9 @@ named_enum! {
         /// - actions: `recreate`
         /// - what you can do: nothing is needed; see [power cuts](reliability.md#power-cuts)
         Damaged = "damaged",
-        /// A container of the project whose compose service is in no compose file of any service any more.
+        /// A container of the project whose compose service git does not run.
         /// - actions: `remove`, `none`
-        /// - what you can do: `remove_orphans` removes it, or [stops it](rules/drift.md#orphans) if it has an anonymous volume, but not while a service of `renew.json` does not resolve; it is also removed by [`on_removed`](rules/stacks.md#a-folder-that-leaves)
+        /// - what you can do: renew [removes its own](rules/drift.md#orphans), or stops it if it has an anonymous volume, but not while a service of `renew.json` does not resolve; remove any other by hand
         Orphan = "orphan",
         /// Everything is as declared.
         /// - actions: `none`
@@ -242,7 +242,7 @@ named_enum! {
         /// - actions: `none`
         Completed = "completed",
         /// The image has a `build:` section, and is missing or [older than its
-        /// sources](build.md#without-the-setting); beside another reason, the detail says so.
+        /// sources](build.md#building-by-hand); beside another reason, the detail says so.
         /// - actions: `none`
         /// - what you can do: `renew compose NAME -- build`, or `"build": true`
         NeedsBuild = "needs_build",

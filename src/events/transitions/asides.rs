@@ -3,6 +3,7 @@
 use super::News;
 use crate::decide::outcome::Outcome;
 use crate::events::event::{Aside, Remedy, RunDetails};
+use crate::events::line::Audience;
 use crate::events::line::{EventLine, EventName};
 use crate::events::title::STARTS_BY_HAND;
 use crate::problem::Cause;
@@ -43,6 +44,10 @@ impl News<'_> {
                 }
                 None => None,
             };
+            // By itself it is worth no notice: whoever types a command gets it from `status`.
+            if Cause::from_key(&first.reason) == Cause::StartsByHand {
+                line.audience = Audience::Programs;
+            }
             append(line, &untold);
         }
     }

@@ -1,4 +1,4 @@
-//! Runs one `docker compose build` in the background, for a service with `"build": true`. The run
+//! Runs one `docker compose build` in the background, for an image that renew builds. The run
 //! polls it, and can heal containers meanwhile.
 //!
 //! The image gets a private name (`renew-build:…`). No public name and no container changes here,

@@ -25,7 +25,6 @@ use crate::stacks::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
 use crate::stacks::resolve::{Resolver, Revision};
 use crate::stacks::source::open::{check_container, open};
 use crate::stacks::source::target;
-use crate::state::Resolved;
 use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
 use crate::sys;
 use crate::sys::container;

@@ -262,6 +262,7 @@ impl Stage {
         plan: &mut Plan,
         record: &mut LockedRecord<'_>,
         applied: &mut Applied,
+        report: &ServiceReport,
     ) -> Result<Stage, Problem> {
         soak::rule_out_outage(scope, record, applied, Ok(()))?;
         // Save the output of the failed containers before a rollback removes them.
@@ -296,6 +297,7 @@ impl Stage {
         }
         // Lift their quarantine, so that the inner run deploys the new versions.
         forward::release(scope, record, &going_forward);
+        forward::announce(scope, &going_forward, &report.warnings);
         Ok(Stage::RollBack(Reversal::Forward(going_forward), Box::default()))
     }
 

@@ -66,6 +66,9 @@ pub(crate) struct Compared {
     /// The tracked files that have been written in a writable mount.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub written_files: BTreeSet<String>,
+    /// The files that `git_wins` lists.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ceded_files: BTreeSet<String>,
     /// A hash of what git declares for each compose service that is only observed and differs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed_targets: Vec<(ServiceKey, String)>,

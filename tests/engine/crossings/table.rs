@@ -153,6 +153,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
         &["EmptyHeir"],
         "it takes a rename with an anonymous volume, as the histories of writers have",
     ),
+    (&["Upgrade"], "it takes the record of an earlier release, as `make upgrades` has"),
     (&["Repaired"], "it holds only the container of renew itself"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["StartOutage"], "nothing starts meanwhile"),

@@ -7,6 +7,7 @@ use crate::change::asking::{configure, events, push, web};
 use crate::crossings::configs::program::{CONFIG, Declared, Flaw, loaded, type_in};
 use crate::fixtures::shell;
 use crate::support::Sandbox;
+use crate::support::text;
 
 const PLAIN: Declared = Declared::FIRST;
 const LISTED: Declared = Declared { git_wins: true, ..PLAIN };
@@ -44,21 +45,39 @@ fn edit_with_consent(sandbox: &Sandbox, next: Declared) {
 }
 
 #[test]
-fn a_failed_rollback_names_the_migrated_file_and_a_command_that_restores_it() {
+fn a_failed_rollback_is_told_at_once_and_briefly_with_a_commit_that_repairs_it() {
     let Some(sandbox) = running(PLAIN) else { return };
     Declared { version: 2, schema: 2, flaw: Flaw::Crash, ..PLAIN }.push(&sandbox);
     let report = sandbox.renew(["sync", "--json"]).json();
-    let message = report["services"][0]["error"]["message"].as_str().expect("an error");
-    assert!(
-        message.contains("conf/app.yaml did not go back") && message.contains(OFFER),
-        "{report}"
-    );
-    assert!(!message.contains("data/db"), "{message}");
+    let error = &report["services"][0]["error"];
+    assert!(text(error, "/message").contains("conf/app.yaml did not go back"), "{report}");
+    assert!(!text(error, "/message").contains("data/db"), "{report}");
     assert_told(&sandbox, "failed", "conf/app.yaml did not go back");
+    for event in events(&sandbox, "failed") {
+        let words = format!("{} {}", text(&event, "/msg"), text(&event, "/resolution"));
+        assert!(words.contains(OFFER) && words.split(' ').count() < 75, "{words}");
+    }
+    let first = &events(&sandbox, "failed")[0];
+    assert!(text(first, "/msg").contains("so has the old one"), "{first}");
+
+    Declared { level: 2, ..LISTED }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 2");
+    let told = format!("{}{}", sandbox.renew(["why", "app"]), sandbox.renew(["wait"]).expect(0));
+    assert!(!told.contains("the tag moved") && !told.contains("keeps conf/app.yaml"), "{told}");
+}
+
+#[test]
+fn a_failed_rollback_notes_a_command_that_restores_the_migrated_file() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    Declared { version: 2, schema: 2, flaw: Flaw::Crash, ..PLAIN }.push(&sandbox);
+    let report = sandbox.renew(["sync", "--json"]).json();
+    let notes = report["services"][0]["notes"].as_array().expect("notes").iter();
+    let mut parts = notes.filter_map(|it| it.as_str()).flat_map(|it| it.split('`'));
+    sandbox.renew(["why", "app"]).shows(&["cat-file"]);
 
     sandbox.renew(["pause", "app"]).expect(0);
-    shell(&sandbox, message.split('`').find(|it| it.starts_with("git -C")).expect("a command"));
-    assert!(message.contains("`renew rollback app` before you resume"), "{message}");
+    shell(&sandbox, parts.find(|it| it.starts_with("git -C")).expect("a command"));
     sandbox.renew(["rollback", "app"]);
     sandbox.renew(["resume", "app"]).expect(0);
     sandbox.renew(["sync"]);

@@ -17,6 +17,7 @@ mod site;
 #[path = "../../support/mod.rs"]
 mod support;
 
+mod defaults;
 mod host;
 mod recording;
 mod release;

@@ -2,9 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use chrono::Local;
+
 use crate::config::Config;
+use crate::decide::version::name_and_tag;
 use crate::events::{self, Event};
 use crate::problem::Problem;
+use crate::state::Quarantine;
 use crate::state::StateDir;
 use crate::state::outdated::{LastCheck, TagEntry, TagReport, TagState};
 
@@ -19,7 +23,7 @@ const LIST_BYTES_MAX: usize = 1000;
 pub(crate) fn announce_outdated(config: &Config, report: TagReport) -> Result<(), Problem> {
     let state = StateDir::at(&config.state_dir);
     let mut last = LastCheck::of(&state).unwrap_or_default();
-    if let Some(message) = message(&take_news(&mut last, &report)) {
+    if let Some(message) = message(&state, &take_news(&mut last, &report)) {
         let event = Event::Announcement { reason: REASON, message: &message };
         events::publish(config, report.checked_at, None, event);
     }
@@ -57,10 +61,30 @@ fn take_news<'r>(last: &mut LastCheck, report: &'r TagReport) -> Vec<&'r TagEntr
     news
 }
 
-fn message(news: &[&TagEntry]) -> Option<String> {
+/// Says which successors of an entry have failed on this host, so that nobody takes one again unwarned.
+fn failures(state: &StateDir, entry: &TagEntry) -> String {
+    let Ok(record) = state.record(&entry.service) else { return String::new() };
+    let failed =
+        record.quarantine.values().filter_map(|all| all.get(&entry.compose_service)).flatten();
+    let mut text = String::new();
+    for tag in entry.successors() {
+        let is_of_tag =
+            |it: &&Quarantine| it.with.is_none() && name_and_tag(&it.target.image).1 == tag;
+        if let Some(failure) = failed.clone().rfind(is_of_tag) {
+            text += &format!(
+                " ({tag} failed here on {})",
+                failure.since.with_timezone(&Local).date_naive()
+            );
+        }
+    }
+    text
+}
+
+fn message(state: &StateDir, news: &[&TagEntry]) -> Option<String> {
     let mut items = Vec::new();
     let mut n_bytes = 0;
-    for item in news.iter().map(|it| format!("{} {}", it.name(), it.step())) {
+    for item in news.iter().map(|it| format!("{} {}{}", it.name(), it.step(), failures(state, it)))
+    {
         n_bytes += item.len() + "; ".len();
         if n_bytes > LIST_BYTES_MAX {
             items.push(format!("and {} more", news.len() - items.len()));
@@ -84,6 +108,7 @@ mod tests {
         let unread =
             TagEntry { state: TagState::Unknown, compose_service: String::new(), ..first.clone() };
         let newer = TagEntry { newest: Some("18.2".to_owned()), ..first.clone() };
+        let state = StateDir::at(std::path::Path::new("/nonexistent"));
         let announced = "shop/db 17.2 -> 17.5 or 18.2. `renew outdated` lists all";
         for (entry, expected) in [
             (&first, None),
@@ -93,9 +118,9 @@ mod tests {
             (&newer, None),
         ] {
             report.images = vec![entry.clone()];
-            assert_eq!(message(&take_news(&mut last, &report)).as_deref(), expected);
+            assert_eq!(message(&state, &take_news(&mut last, &report)).as_deref(), expected);
         }
-        let many = message(&[&first; 100]).unwrap();
+        let many = message(&state, &[&first; 100]).unwrap();
         assert!(many.len() < 1100 && many.contains("; and 67 more."), "{many}");
     }
 }

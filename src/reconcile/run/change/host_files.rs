@@ -41,7 +41,7 @@ use crate::state::host_files::{HostFiles, ReplacedVersion};
 use crate::state::repository::local_work;
 use crate::state::{OrderStage, Record, SavedWorkEntry, ServiceRecord, releases};
 use crate::sys::disk::beneath::Beneath;
-pub use unrestored::add_to_failure;
+pub use unrestored::{add_to_failure, blame_file};
 
 /// The largest file that is saved. A larger one is hardly a configuration.
 const CONTENT_BYTES_MAX: u64 = 4 << 20;

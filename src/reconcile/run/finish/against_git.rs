@@ -145,6 +145,7 @@ impl Ending<'_> {
             observed_targets: positions.iter().filter_map(|it| self.observed_target(it)).collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
+            ceded_files: target.git_wins.keys().cloned().collect(),
             left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),

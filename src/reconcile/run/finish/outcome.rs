@@ -7,6 +7,7 @@
 
 use super::{health_baseline, pending, release};
 use crate::decide::effective_version::Decision;
+use crate::decide::plan::Gist;
 use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::problem::{Cause, Problem, Trouble};
 use crate::reconcile::preflight::vetoes::{Extent, Source};
@@ -131,7 +132,9 @@ fn result_with_error(target: &Target, applied: &Applied, error: &Problem) -> Out
     // does not count, even while git's version is quarantined.
     let went_back = applied.tried.iter().any(|action| {
         let key = action.key();
-        action.step != Step::Start && target.restores(&key) && applied.verdicts.contains_key(&key)
+        // The restore of data in a killed run has removed the container.
+        let is_more_than_start = action.step != Step::Start || action.gist == Gist::WentBack;
+        is_more_than_start && target.restores(&key) && applied.verdicts.contains_key(&key)
     });
     if matches!(error.trouble, Trouble::Refused | Trouble::Pending) {
         Outcome::Refused

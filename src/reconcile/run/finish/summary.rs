@@ -305,17 +305,21 @@ fn baseline(scope: RunScope<'_>, target: &Target, record: &Record) -> Baseline {
             // this run, and any container is then an addition.
             let replicas = target.effective().service(&key).map_or(0, |new| new.replicas);
             let has_grown = service.replicas == 0 || replicas > service.replicas;
-            // A one-shot whose container a restore of data has removed is added anew as well.
-            if has_grown || record.data.is_undone(&key, service) {
+            // A one-shot whose container a restore of data has removed is added anew as well, and so
+            // is a container that a killed change has removed.
+            let is_changing =
+                record.attempt(&key).is_some_and(|it| it.goal.declared() != service.declared());
+            if has_grown || is_changing || record.data.is_undone(&key, service) {
                 baseline.grown.insert(key.clone());
             }
             // A rollback does not run a finished one-shot again, so its container may still have
-            // the image that failed at another commit.
-            let one_shot = record
+            // the image that failed at another commit. So does one that has gone forward again.
+            let failed = record
                 .last_quarantine(&key)
-                .filter(|it| service.completed && it.commit != baseline.commit)
+                .filter(|it| it.commit != baseline.commit)
+                .filter(|it| service.completed || it.target.image != service.image)
                 .map(|it| &it.target);
-            baseline.left_by_failure.extend(one_shot.map(|it| (key.clone(), it.image_id.clone())));
+            baseline.left_by_failure.extend(failed.map(|it| (key.clone(), it.image_id.clone())));
             baseline.images.insert(key, service.image.clone());
         }
     }

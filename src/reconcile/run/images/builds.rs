@@ -1,7 +1,7 @@
 //! The build step of a run: makes the images that the plan needs, one after the other, and plans
 //! again.
 //!
-//! With `"build": true`, a commit to `web/Dockerfile` leads here before the pull step. The image is
+//! If renew builds `web`, a commit to `web/Dockerfile` leads here before the pull step. The image is
 //! built under a private name, and gets its public name (the `image:` of the compose file) only
 //! when it is deployed. No container stops, so a failed build leaves the old `web` running.
 //!

@@ -10,10 +10,13 @@ use std::collections::BTreeMap;
 use chrono::TimeDelta;
 
 use crate::decide::plan::{ServiceKey, Wait};
+use crate::events::Event;
 use crate::problem::{Cause, Problem};
 use crate::reconcile::preflight::accepted::used_mounts;
+use crate::reconcile::record::publish;
 use crate::reconcile::report::{Outcome, ServiceReport};
 use crate::reconcile::run::applied::Applied;
+use crate::reconcile::run::change::host_files;
 use crate::reconcile::run::plan::Plan;
 use crate::reconcile::run::scope::{LockedRecord, RunScope};
 use crate::reconcile::verify::failure::restarting;
@@ -103,6 +106,22 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, going_forward
     if let Err(problem) = record.store() {
         log::warn!("{}: {problem}", scope.name());
     }
+}
+
+/// Tells people that a rollback has failed. The way forward may take minutes, in which the service is
+/// down. The `warnings` are those of the rollback.
+pub fn announce(scope: RunScope<'_>, going_forward: &GoingForward, warnings: &[Problem]) {
+    let Some(failure) = going_forward.values().next() else { return };
+    let message =
+        format!("the new version has failed, and so has the old one: {}", failure.message);
+    let advice = format!(
+        "renew starts the new one again; if that fails, push a fix; see `renew why {}`",
+        scope.name()
+    );
+    let mut problem = Problem::engine(Cause::RollbackFailed, message, advice);
+    host_files::blame_file(&mut problem, warnings);
+    let event = Event::RollbackFailed { service: scope.name(), problem: &problem };
+    publish::event(scope.cx.clients, scope.cx.config, event);
 }
 
 /// Merges the report of the inner run, which went `forward`, into that of the outer run, and

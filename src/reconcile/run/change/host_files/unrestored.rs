@@ -57,7 +57,12 @@ pub fn tell(
             let offer =
                 if plan.target.git_wins.contains_key(first) { "" } else { &format!("; {offer}") };
             let message = format!("{} {what}; {advice}{offer}", join_first(paths, ", "));
-            let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, "see the message");
+            let repair = format!(
+                "if {first} is mere configuration, push one commit with the old image, {} and any edit \
+                 of that file; else see `renew why {name}`",
+                git_wins::line_for(&plan.target.stacks, top, first)
+            );
+            let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, repair);
             if !report.warnings.contains(&warning) {
                 log::warn!("{name}: {}", warning.message);
                 report.warn(warning);
@@ -94,23 +99,25 @@ fn way_back(scope: RunScope<'_>, plan: &Plan, file: &Move, commit: &str) -> Stri
     };
     format!(
         "to get git's content of that release, run `renew pause {name}`, stop {}, keep a copy, run \
-         `{command}`, and resume",
+         `{command}` and, if the new version is back, `renew rollback {name}`, and resume",
         users.as_deref().unwrap_or("its writers")
     )
 }
 
-/// Moves those warnings into the error of a rollback that has failed, since they may well be its cause.
+/// Names the file of such a warning in the error of a rollback that has failed, since it may well be the
+/// cause. The longer advice of the warning stays a note.
 pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
-    let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) else { return };
-    let is_of_file = |it: &mut Problem| it.cause == FILE_NOT_RESTORED.cause();
-    let warnings = Vec::from_iter(report.warnings.extract_if(.., is_of_file));
-    report.notes.retain(|note| warnings.iter().all(|it| *note != it.message));
-    // Further ones mostly come from the way forward again, and name the same file.
-    if let Some(first) = warnings.first() {
-        let name = &report.name;
-        error.message += &format!(
-            "; {}; if the new version is back, type `renew rollback {name}` before you resume",
-            first.message
-        );
+    if let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) {
+        blame_file(error, &report.warnings);
+        report.warnings.retain(|it| it.cause != FILE_NOT_RESTORED.cause());
+    }
+}
+
+/// Adds the first of those `warnings` to a `failure`, whose advice it replaces. Further ones mostly come
+/// from the way forward again, and name the same file.
+pub fn blame_file(failure: &mut Problem, warnings: &[Problem]) {
+    if let Some(first) = warnings.iter().find(|it| it.cause == FILE_NOT_RESTORED.cause()) {
+        failure.message += &format!("; {}", first.message.split("; ").next().unwrap_or_default());
+        failure.resolution.clone_from(&first.resolution);
     }
 }

@@ -80,8 +80,17 @@ pub fn way_back(scope: RunScope<'_>, record: &Record, key: &ServiceKey) -> Optio
     None
 }
 
-/// Offers the line that makes a configuration of the file at `path`, for the stack that mounts it.
+/// Offers the line that makes a configuration of the file at `path`.
 pub fn offer(stacks: &Stacks, top: &Path, path: &str) -> String {
+    format!(
+        "if it is mere configuration, {} lets later commits and their rollbacks replace it, but never \
+         list keys or a database there",
+        line_for(stacks, top, path)
+    )
+}
+
+/// That line in backquotes, for the stack that mounts the file.
+pub fn line_for(stacks: &Stacks, top: &Path, path: &str) -> String {
     let place = top.join(path);
     let mounting = stacks.list.iter().find(|stack| {
         let model = stack.model();
@@ -96,8 +105,5 @@ pub fn offer(stacks: &Stacks, top: &Path, path: &str) -> String {
     // A path that a shell takes as one word is plain in YAML too, unless it has a comma.
     let is_plain = shell_word(&listed) == listed && !listed.contains([',', ':']);
     let listed = if is_plain { listed } else { Value::from(listed).to_string() };
-    format!(
-        "if it is mere configuration, `x-renew: {{git_wins: [{listed}]}}` lets later commits and their \
-         rollbacks replace it, but never list keys or a database there"
-    )
+    format!("`x-renew: {{git_wins: [{listed}]}}`")
 }

@@ -61,13 +61,15 @@ impl<'a> Suspects<'a> {
         for (name, front) in logins.chain(owner.zip(Some(&before.proxy))) {
             let Some(other) = self.other(name) else { continue };
             way.extend(self.in_git.parts_of(scope, other, front, &proxies.containers));
-            changing.extend(self.changing_in(other));
+            let Some(keys) = self.changing_in(other) else { return Ok(true) };
+            changing.extend(keys);
         }
         if let Some(other) = self.other(&before.service) {
             if self.in_git.names(scope, other, &named.site) == Some(false) {
                 return Ok(true);
             }
-            changing.extend(self.changing_in(other));
+            let Some(keys) = self.changing_in(other) else { return Ok(true) };
+            changing.extend(keys);
         }
         let is_elsewhere = !matches!(watched.owed_by, OwedBy::OwnStack(_));
         let is_on_way = |key: &ServiceKey| {
@@ -101,10 +103,10 @@ impl<'a> Suspects<'a> {
     }
 
     /// The compose services of an `other` service whose change is to come, is under way, or has ended
-    /// since the sites were asked.
-    fn changing_in(&mut self, other: &Service) -> Keys {
+    /// since the sites were asked. `None` if its record cannot be read, so that any of them may.
+    fn changing_in(&mut self, other: &Service) -> Option<Keys> {
         let (name, state) = (other.name.as_str(), &self.scope.cx.state);
-        let record = state.record(name).unwrap_or_default();
+        let record = state.record(name).ok()?;
         let mut changing = self.in_git.coming_changes(self.scope, other);
         let begun = RunningChange::of(state, name).filter(RunningChange::has_begun);
         changing.extend(begun.into_iter().flat_map(|change| change.changing));
@@ -113,7 +115,7 @@ impl<'a> Suspects<'a> {
         changing.extend(recent.into_iter().flat_map(|change| change.keys));
         let is_open = |key: &ServiceKey| record.attempt(key).is_some_and(|attempt| !attempt.ended);
         changing.extend(record.services().map(|(key, _)| key).filter(is_open));
-        changing
+        Some(changing)
     }
 
     /// Returns true if the change has removed the proxy on purpose, and put no other in its place.
