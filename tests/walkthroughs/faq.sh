@@ -18,15 +18,17 @@ same "$(containers)" "$before"
 
 mkdir ~/stacks/shop/app
 sed -i '1a\  app: {build: app, command: httpd -f, init: true}' ~/stacks/shop/compose.yaml
-for version in 1 2; do
-    printf 'FROM busybox:1.36\nENV BUILT=%s\n' $version >~/stacks/shop/app/Dockerfile
-    push
+push_version() {
+    printf 'FROM busybox:1.36\nENV BUILT=%s\n' "$1" >~/stacks/shop/app/Dockerfile
     quiet_daemon
+    push
     renew sync
-    shows needs_build renew plan
-    case $version in
-        1) renew compose shop -- build; renew sync shop ;;
-        2) step build/force-a-fresh-build.1 ;;
-    esac
-    shows BUILT=$version docker exec shop-app-1 env
-done
+}
+push_version 1
+shows BUILT=1 docker exec shop-app-1 env
+
+configure '.defaults.build = false'
+push_version 2
+shows needs_build renew plan
+step build/force-a-fresh-build.1
+shows BUILT=2 docker exec shop-app-1 env
