@@ -172,7 +172,7 @@ fn only_what_is_known_to_run_is_a_success() {
         (vec![NewFiles, SameTree], "matches success success"),
         (vec![NewService], "matches pending pending"),
         (vec![NewFiles, Refusal], "not_compared failure failure!"),
-        (vec![NewFiles, Observe], "not_compared success success"),
+        (vec![NewFiles, Observe], "not_compared pending pending"),
         (vec![Pause], "matches success success"),
         (vec![NewFiles, Pause], "waiting pending pending!"),
         (vec![NewFiles, Run], "deploying pending pending"),

@@ -15,6 +15,7 @@
 
 pub mod attempt;
 pub mod compared;
+mod departures;
 mod deployment;
 pub mod downtime;
 pub mod elsewhere;
@@ -37,8 +38,9 @@ use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::verify::Verdict;
 use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::{Stack, Stacks};
-use crate::state::{Projects, Record, ServiceRecord};
+use crate::state::{Record, ServiceRecord};
 
+use departures::{carry_over_leaving, left_running};
 pub use deployment::Deployment;
 
 /// Returns the record after a run. It equals the `old` one if nothing happened.
@@ -116,51 +118,6 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         record.behind = false;
     }
     record
-}
-
-/// Keeps a compose service that left git in the release until it is removed, for a rollback.
-fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {
-    for action in deployment.actions {
-        let key = action.key();
-        // In a take-down, only the attempt may name the containers, as after a failed first start.
-        if deployment.desired.leaving.is_some()
-            && deployment.observation.containers_of(&key).next().is_some()
-        {
-            deployment.carry_over_attempt(record, old, &key);
-        }
-        let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
-        if !is_only_reported
-            && !deployment.observation.has_stopped(action)
-            && deployment.desired.service(&key).is_none()
-            && deployment.observation.containers_of(&key).next().is_some()
-            && let Some(past) = old.service(&key)
-            && let Some(now) = record.projects.get_mut(&key.project)
-        {
-            now.services.insert(key.service, past.clone());
-        }
-    }
-}
-
-/// Returns the entries of compose services that left git and still have containers, for comparison
-/// if they return. A project that is no longer observed is assumed to still have its containers.
-fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
-    let observed = deployment.stacks.projects();
-    let mut left = Projects::new();
-    for (project, past) in old.left.iter().chain(&old.projects) {
-        for (name, service) in &past.services {
-            let key = ServiceKey::new(project, name);
-            let is_there = !observed.contains(project)
-                || deployment.observation.containers_of(&key).next().is_some();
-            if is_there && now.service(&key).is_none() {
-                let of_project = left.entry(project.clone()).or_default();
-                let may_go = service.may_go || old.service(&key).is_some();
-                of_project
-                    .services
-                    .insert(name.clone(), ServiceRecord { may_go, ..service.clone() });
-            }
-        }
-    }
-    left
 }
 
 /// Returns the new entry of a compose service, or `None` if the old one stays.

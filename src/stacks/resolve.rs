@@ -297,7 +297,6 @@ impl<'a> Resolver<'a> {
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let recipes = recipe::of_model(self.git, export, view)?;
-
         let compose_text = export.compose_text(&opened);
         let commit = footprint::named_commit(self.revision.commit, &compose_text, &all_texts);
         let whole = footprint::whole_paths(&mounted.all, &recipes, commit.as_ref());

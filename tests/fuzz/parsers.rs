@@ -104,7 +104,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "stacks/source/choices.rs",
             "stacks/source/formerly_tracked.rs",
             "stacks/stack/settings.rs",
-            "reconcile/run/images/builds/untracked.rs",
+            "reconcile/run/targets/images/untracked.rs",
             "reconcile/run/targets/files/encrypted_files.rs",
             "reconcile/takeover/later_additions.rs",
             "sys/exec.rs",

@@ -76,7 +76,8 @@ fn only_a_departed_member_that_its_entry_still_selects_leaves() {
         (&down, &departed, "-z a"),
         (&down, &unmarked, "a"),
         (&down, &continued, "a"),
-        (&json!({ "discover": "apps/*" }), &departed, "a"),
+        (&json!({ "discover": "apps/*" }), &departed, "-z a"),
+        (&json!({ "discover": "apps/*", "on_removed": "keep" }), &departed, "a"),
         (&json!({ "discover": "apps/a*", "on_removed": "down" }), &departed, "a"),
         (&json!({ "discover": "apps/*", "exclude": ["z"], "on_removed": "down" }), &departed, "a"),
     ] {

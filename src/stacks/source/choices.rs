@@ -263,7 +263,7 @@ pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) ->
         // In a folder that git knows, count only the main compose file and the tracked files as
         // being in git. In a wholly new folder all files count, as they will once it is committed.
         if let Some((index, git)) = &*repository
-            && is_tracked(git, index, &real(&folder.place("")))
+            && (folder.path.is_empty() || is_tracked(git, index, &real(&folder.place(""))))
         {
             let main = compose_files_among(|name| in_git.names.contains(name));
             let main = main.first().map(|name| folder.place(name));

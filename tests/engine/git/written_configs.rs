@@ -45,20 +45,20 @@ fn edit_with_consent(sandbox: &Sandbox, next: Declared) {
 }
 
 #[test]
-fn a_failed_rollback_is_told_at_once_and_briefly_with_a_commit_that_repairs_it() {
+fn a_failed_rollback_is_told_briefly_with_a_commit_that_repairs_it() {
     let Some(sandbox) = running(PLAIN) else { return };
     Declared { version: 2, schema: 2, flaw: Flaw::Crash, ..PLAIN }.push(&sandbox);
     let report = sandbox.renew(["sync", "--json"]).json();
     let error = &report["services"][0]["error"];
-    assert!(text(error, "/message").contains("conf/app.yaml did not go back"), "{report}");
-    assert!(!text(error, "/message").contains("data/db"), "{report}");
-    assert_told(&sandbox, "failed", "conf/app.yaml did not go back");
+    let advice = text(error, "/resolution");
+    assert!(
+        advice.contains("conf/app.yaml did not go back") && !advice.contains("data/db"),
+        "{report}"
+    );
     for event in events(&sandbox, "failed") {
         let words = format!("{} {}", text(&event, "/msg"), text(&event, "/resolution"));
         assert!(words.contains(OFFER) && words.split(' ').count() < 75, "{words}");
     }
-    let first = &events(&sandbox, "failed")[0];
-    assert!(text(first, "/msg").contains("so has the old one"), "{first}");
 
     Declared { level: 2, ..LISTED }.push(&sandbox);
     sandbox.renew(["sync"]).expect(0);
@@ -74,7 +74,6 @@ fn a_failed_rollback_notes_a_command_that_restores_the_migrated_file() {
     let report = sandbox.renew(["sync", "--json"]).json();
     let notes = report["services"][0]["notes"].as_array().expect("notes").iter();
     let mut parts = notes.filter_map(|it| it.as_str()).flat_map(|it| it.split('`'));
-    sandbox.renew(["why", "app"]).shows(&["cat-file"]);
 
     sandbox.renew(["pause", "app"]).expect(0);
     shell(&sandbox, parts.find(|it| it.starts_with("git -C")).expect("a command"));

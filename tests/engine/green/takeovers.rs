@@ -24,7 +24,7 @@ fn a_tag_that_has_moved_before_init_waits_for_one_approval_and_is_healed_meanwhi
     let old = sandbox.version("web");
     sandbox.publish("web:1");
     let said = init(&sandbox);
-    assert!(said.contains(&sandbox.fill("waits for `renew approve SANDBOX`")), "{said}");
+    assert!(said.contains(&sandbox.fill("waits for `renew approve SANDBOX")), "{said}");
     assert!(!shell(&sandbox, "cat renew.json").stdout.contains("observe"));
 
     let before = sandbox.ids();

@@ -76,7 +76,7 @@ fn a_stack_is_turned_off_and_on_in_git() {
     for (script, running) in [
         (block(STACKS, "turn-a-stack-off.1"), &["blog"][..]),
         (append(scaled.lines().last().expect("a line")), &["blog"]),
-        (append("    profiles: [spare]"), &["blog", "wiki"]),
+        (append("    profiles: [spare]"), &["blog"]),
     ] {
         as_author(&sandbox, &script).expect(0);
         sandbox.renew(["sync"]);

@@ -178,7 +178,7 @@ fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
         "{}",
         drafted.valid
     );
-    let archived = json!([{ "name": "x", "compose_files": ["archive/x/compose.yaml"] }]);
+    let archived = json!([{ "name": "x", "compose_files": ["archive/x"] }]);
     init(&world, &["--only", "archive/x"]).has(archived, &[]);
 }
 
@@ -273,7 +273,7 @@ fn the_parts_of_an_include_are_no_stacks_whether_on_or_off() {
     let drafted = init(&world, &[]);
     drafted.has(
         json!([{
-            "name": "remote", "compose_files": ["compose.yaml"],
+            "name": "remote", "compose_files": ["."],
             "per_service": { "tower": { "mode": "observe" } },
         }]),
         &[
@@ -328,7 +328,7 @@ fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
     assert!(try_init(&world, &["--file", "compose.prod.yaml"], 1).contains("compose.prod.yml?"));
 
     world.publish(&[("compose.yaml", APP)]);
-    let base = json!([{ "name": "remote", "compose_files": ["compose.yaml"] }]);
+    let base = json!([{ "name": "remote", "compose_files": ["."] }]);
     init(&world, &[]).has(base, &["--file compose.prod.yml --replace`"]);
     let both = json!([{ "name": "remote", "compose_files": ["compose.yaml", "compose.prod.yml"] }]);
     init(&world, &["--file", "compose.prod.yml"]).has(both, &[]);

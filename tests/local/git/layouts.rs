@@ -17,7 +17,7 @@ fn production_files_keep_the_pattern() {
     let drafted = init(&world, &["--file", "compose.prod.yaml"]);
     drafted.has(
         json!([{"discover": "apps/*", "files": ["compose.yaml", "compose.prod.yaml"]}]),
-        &["a, b, c", "on_removed"],
+        &["a, b, c"],
     );
     assert_eq!(drafted.config["defaults"]["on_removed"], "down");
     assert!(drafted.valid.contains(r#"["apps/b/compose.yaml","apps/b/compose.prod.yaml"]"#));
@@ -81,8 +81,8 @@ fn strays_libraries_agents_and_variants_do_not_widen_what_runs() {
         &["apps/a", "apps/b", "stray", "apps/a/vendor/acme/pdf", "web/node_modules/x"],
         &files,
     );
-    let variant = |host: &str| json!({"name": host, "compose_files": [format!("proxy/{host}/compose.yaml")], "hosts": [host]});
-    let stray = json!({"name": "stray", "compose_files": ["stray/compose.yaml"]});
+    let variant = |host: &str| json!({"name": host, "compose_files": [format!("proxy/{host}")], "hosts": [host]});
+    let stray = json!({"name": "stray", "compose_files": ["stray"]});
     init(&world, &[]).has(json!([variant("attic"), variant("cellar"), stray, {"discover": "apps/*", "exclude": ["edge"]}]), &[]);
 }
 
@@ -91,17 +91,17 @@ fn profiles_are_named_and_orphans_go_as_before() {
     let stack = format!("{APP}    profiles: [proxy]\n");
     for (line, expected) in [
         ("remove_orphans: true # yes", json!(true)),
-        ("", json!(true)),
-        ("remove_orphans: false", json!(null)),
+        ("", json!(null)),
+        ("remove_orphans: false", json!(false)),
     ] {
         let world = repository(
             &[],
             &[("compose.yaml", &stack), (".doco-cd.yaml", &format!("name: shop\n{line}\n"))],
         );
         assert!(init(&world, &[]).said.contains("--profile proxy"));
-        let defaults = init(&world, &["--profile", "proxy"]).config["defaults"].take();
+        let config = init(&world, &["--profile", "proxy"]).config;
         assert_eq!(
-            (&defaults["profiles"], &defaults["remove_orphans"]),
+            (&config["defaults"]["profiles"], &config["services"][0]["remove_orphans"]),
             (&json!(["proxy"]), &expected)
         );
         assert!(try_init(&world, &["--profile", "proxi"], 1).contains("no stack has the profile"));
@@ -214,7 +214,7 @@ fn two_folders_for_one_project_never_both_run_here() {
 
 #[test]
 fn a_part_whose_mounts_are_written_from_the_top_is_left_out() {
-    let top = json!({ "name": "remote", "compose_files": ["compose.yaml"] });
+    let top = json!({ "name": "remote", "compose_files": ["."] });
     for mount in [
         "    volumes:\r\n      - \"./apps/wiki/config/:/config:ro\" # its settings\r\n",
         "    volumes: [{type: bind, source: apps/wiki/config, target: /config}]\n",
@@ -264,6 +264,6 @@ fn only_takes_a_stack_without_starting_the_updater_in_it() {
         let config = init(&world, &["--only", only]).config;
         assert_eq!(config["services"][0]["per_service"], json!({ "tower": { "mode": "observe" } }));
     }
-    let itself = json!([{ "name": "tower", "compose_files": ["tower/compose.yaml"] }]);
+    let itself = json!([{ "name": "tower", "compose_files": ["tower"] }]);
     init(&world, &["--only", "tower"]).has(itself, &[]);
 }

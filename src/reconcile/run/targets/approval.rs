@@ -10,10 +10,12 @@ mod in_git;
 
 use super::versions::{Change, Versions};
 use super::{listed_ids, predecessors, tied};
+use crate::config::Mode;
 use crate::config::value::choice::Approval;
 use crate::decide::effective_version::{Decision, WaitList, Why};
 use crate::decide::needs::Keys;
 use crate::decide::plan::Registry;
+use crate::decide::plan::ServiceKey;
 use crate::decide::plan::{Action, Step};
 use crate::problem::Problem;
 use crate::reconcile::run::scope::RunKind;

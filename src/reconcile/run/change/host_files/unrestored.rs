@@ -58,8 +58,8 @@ pub fn tell(
                 if plan.target.git_wins.contains_key(first) { "" } else { &format!("; {offer}") };
             let message = format!("{} {what}; {advice}{offer}", join_first(paths, ", "));
             let repair = format!(
-                "if {first} is mere configuration, push one commit with the old image, {} and any edit \
-                 of that file; else see `renew why {name}`",
+                "{first} did not go back; if it is mere configuration, push one commit with the old image, \
+                 {} and any edit of that file; else the log has a way by hand",
                 git_wins::line_for(&plan.target.stacks, top, first)
             );
             let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, repair);
@@ -104,8 +104,8 @@ fn way_back(scope: RunScope<'_>, plan: &Plan, file: &Move, commit: &str) -> Stri
     )
 }
 
-/// Names the file of such a warning in the error of a rollback that has failed, since it may well be the
-/// cause. The longer advice of the warning stays a note.
+/// Gives the advice of such a warning to the error of a rollback that has failed, since the file may well
+/// be the cause. The longer message of the warning stays a note.
 pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
     if let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) {
         blame_file(error, &report.warnings);
@@ -113,11 +113,10 @@ pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
     }
 }
 
-/// Adds the first of those `warnings` to a `failure`, whose advice it replaces. Further ones mostly come
-/// from the way forward again, and name the same file.
+/// Gives a `failure` the advice of the first of those `warnings`. Further ones mostly come from the way
+/// forward again, and name the same file.
 pub fn blame_file(failure: &mut Problem, warnings: &[Problem]) {
     if let Some(first) = warnings.iter().find(|it| it.cause == FILE_NOT_RESTORED.cause()) {
-        failure.message += &format!("; {}", first.message.split("; ").next().unwrap_or_default());
         failure.resolution.clone_from(&first.resolution);
     }
 }
