@@ -31,8 +31,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use crate::decide::plan::{
-    Action, Definition, Desired, DesiredService, EnvRestart, FilesAction, Lifetime, Reason,
-    Renamed, ServiceKey, Step,
+    Action, Definition, Desired, DesiredService, EnvRestart, FilesAction, Reason, Renamed,
+    ServiceKey, Step,
 };
 use crate::reconcile::observe::{Observation, networks};
 use crate::reconcile::verify::Verdict;
@@ -147,7 +147,7 @@ fn record_service(
     let mut now = current(deployment, stack, key, declared, past)?;
     // A one-shot stays completed while somebody else runs it again.
     now.completed |= action.step == Step::Nothing
-        && declared.lifetime == Lifetime::OneShot
+        && declared.lifetime.may_end()
         && past.is_some_and(|past| past.completed && past.containers == now.containers);
     // An old container has started in place of a refused change. Git's image reference is not that
     // of its image, so the recorded reference stays.
@@ -347,8 +347,7 @@ fn current(
         (first, _) => first.map(|c| c.image_id.0.clone()).unwrap_or_default(),
     };
     Some(ServiceRecord {
-        completed: deployment.observation.is_completed(key)
-            && declared.lifetime == Lifetime::OneShot,
+        completed: deployment.observation.is_completed(key) && declared.lifetime.may_end(),
         image_digests: digests(deployment.observation, &image_id, past),
         image_id,
         containers: ids,

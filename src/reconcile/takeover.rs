@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::config::Service;
-use crate::decide::plan::{Desired, Lifetime, ServiceKey};
+use crate::decide::plan::{Desired, ServiceKey};
 use crate::docker::engine::{Container, Shown, State};
 use crate::docker::reference::Reference;
 use crate::docker::temporary_name::is_temporary;
@@ -427,7 +427,7 @@ impl StackTakeover<'_> {
             image_id: first.image_id.0.clone(),
             image_digests: digests.into_iter().collect(),
             commit: if entry.files.is_empty() { String::new() } else { commit.clone() },
-            completed: declared.lifetime == Lifetime::OneShot && first.has_succeeded(),
+            completed: declared.lifetime.may_end() && first.has_succeeded(),
             containers: unrecorded.containers.iter().map(|c| c.id.0.clone()).collect(),
             labels: unrecorded.containers.iter().filter_map(|c| c.config_hash.clone()).collect(),
             ..entry

@@ -309,14 +309,16 @@ impl<'m> Model<'m> {
         self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
 
-    /// Tells a one-shot, which does a job and exits, from a service that keeps running. If the files do
-    /// not say, one with a health check or ports is taken to keep running.
+    /// Tells a one-shot, which does a job and exits, from a service that keeps running. One with a health
+    /// check or ports is taken to keep running, although a written `restart: "no"` lets it end.
     pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
         let disabled = service["healthcheck"]["disable"] == json!(true);
         let has_check = service["healthcheck"].is_object() && !disabled;
         let has_ports = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
-        let guess = if has_check || has_ports { Lifetime::Lasting } else { Lifetime::OneShot };
-        self.stated_lifetime(name, service).unwrap_or(guess)
+        match self.stated_lifetime(name, service) {
+            Some(Lifetime::Either) | None if !has_check && !has_ports => Lifetime::OneShot,
+            stated => stated.unwrap_or(Lifetime::Lasting),
+        }
     }
 
     /// The lifetime that the files state, by a restart policy or by another service that waits for
@@ -325,7 +327,7 @@ impl<'m> Model<'m> {
         let policy = service["deploy"]["restart_policy"]["condition"].as_str();
         match policy.or_else(|| service["restart"].as_str()) {
             _ if self.is_awaited(name) => Some(Lifetime::OneShot),
-            Some("no" | "none") => Some(Lifetime::OneShot),
+            Some("no" | "none") => Some(Lifetime::Either),
             Some("always" | "unless-stopped" | "any") => Some(Lifetime::Lasting),
             _ => None,
         }

@@ -7,7 +7,7 @@ use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
 use super::gist::Gist;
 use super::key::ServiceKey;
-use super::policy::{EnvRestart, Fetch, Heal, Lifetime};
+use super::policy::{EnvRestart, Fetch, Heal};
 use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Memory, Observed,
     Registry, ServiceMemory,
@@ -193,7 +193,7 @@ fn rotated(service: &DesiredService, past: &ServiceMemory) -> bool {
 
 /// Returns true for a one-shot whose containers all exited with 0, at least in their first run.
 fn completed(service: &DesiredService, containers: &[&ContainerFact]) -> bool {
-    service.lifetime == Lifetime::OneShot
+    service.lifetime.may_end()
         && containers
             .iter()
             .all(|c| matches!(c.state, ContainerState::Exited(0) | ContainerState::Rerun(_)))
@@ -248,7 +248,7 @@ fn start_stopped(service: &DesiredService, containers: &[&ContainerFact]) -> Opt
     let mut codes = Vec::new();
     for container in containers {
         match container.state {
-            ContainerState::Exited(0) if service.lifetime == Lifetime::OneShot => {}
+            ContainerState::Exited(0) if service.lifetime.may_end() => {}
             ContainerState::Exited(code) | ContainerState::Stopped(code) => {
                 stopped.push(container.id.clone());
                 codes.push(code.to_string());

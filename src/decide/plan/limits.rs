@@ -46,7 +46,10 @@ pub fn apply_heal(
         }
         Step::Recreate if !containers.is_empty() && !containers.iter().any(|c| c.is_up()) => {
             // A one-shot is always down between its runs, and a new target runs it again.
-            let stays_down = heal == Heal::Nothing && service.lifetime == Lifetime::Lasting;
+            let has_ended = containers.iter().all(|c| c.state == ContainerState::Exited(0));
+            let is_one_shot =
+                service.lifetime == Lifetime::OneShot || service.lifetime.may_end() && has_ended;
+            let stays_down = heal == Heal::Nothing && !is_one_shot;
             if stopped.is_empty() && !stays_down {
                 return action;
             }

@@ -196,4 +196,13 @@ pub enum Lifetime {
     Lasting,
     /// Runs once; exit 0 is its success.
     OneShot,
+    /// Looks like a server and is changed like one, but exit 0 is a success.
+    Either,
+}
+
+impl Lifetime {
+    /// Returns true if an exit with 0 is a completion.
+    pub fn may_end(self) -> bool {
+        self != Lifetime::Lasting
+    }
 }

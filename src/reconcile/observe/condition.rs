@@ -11,7 +11,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::is_up_since;
 use crate::clients::Clients;
-use crate::decide::plan::{ContainerFact, ContainerState, Desired, Heal, Lifetime, StopTool};
+use crate::decide::plan::{ContainerFact, ContainerState, Desired, Heal, StopTool};
 use crate::docker::engine::{Container, ContainerId, Ending, Inspected, State, ending};
 use crate::docker::temporary_name::is_temporary;
 use crate::problem::Problem;
@@ -109,7 +109,7 @@ pub(super) fn state_of(
     // A one-shot that has completed stays completed. If its container shows a failure, somebody
     // else has run it again.
     let declared = desired.service(&key);
-    if declared.is_some_and(|service| service.lifetime == Lifetime::OneShot)
+    if declared.is_some_and(|service| service.lifetime.may_end())
         && record.service(&key).is_some_and(|release| has_completed(release, id))
     {
         if code == 0 {

@@ -7,7 +7,7 @@ use chrono::{DateTime, Utc};
 
 use crate::clients::Patience;
 use crate::decide::plan::{
-    Changes, ContainerFact, ContainerState, Desired, DesiredService, Heal, Lifetime, ServiceKey,
+    Changes, ContainerFact, ContainerState, Desired, DesiredService, Heal, ServiceKey,
 };
 use crate::state::{DelayKey, Record};
 
@@ -29,7 +29,7 @@ pub(super) fn patience(
             // Only a compose service of the release is healed, and not if it is a completed
             // one-shot. A server without a restart policy counts as a one-shot too, but never
             // completes.
-            let is_one_shot = declared.lifetime == Lifetime::OneShot;
+            let is_one_shot = declared.lifetime.may_end();
             if record.service(&key).is_some_and(|past| !(is_one_shot && past.completed))
                 && record.stops().iter().all(|stop| stop.key != key)
                 && !is_in_backoff(DelayKey::Service(&key))

@@ -59,8 +59,8 @@ impl OverlapCheck<'_> {
                 self.observation.containers_of(&key).filter(|_| action.step == Step::Recreate);
             let old = replaced.chain(self.observation.outgoing_of(&key));
             let old: Vec<&Container> = old.filter(|it| it.state == State::Running).collect();
-            // A one-shot is not `Lasting`, and has nothing to keep serving.
-            let wanted = self.desired.service(&key).filter(|it| it.lifetime == Lifetime::Lasting);
+            // A one-shot has nothing to keep serving.
+            let wanted = self.desired.service(&key).filter(|it| it.lifetime != Lifetime::OneShot);
             if self.stopping.contains(&key) {
                 orders.insert(key.clone(), Order::StopFirst(StopsFirst::Snapshot.to_string()));
             } else if let Some(wanted) = wanted.filter(|_| !old.is_empty()) {

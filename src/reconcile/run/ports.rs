@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::scope::RunScope;
 use super::targets::Target;
-use crate::decide::plan::{Action, DesiredService, Lifetime, ServiceKey, Step};
+use crate::decide::plan::{Action, DesiredService, ServiceKey, Step};
 use crate::docker::engine::State;
 use crate::problem::Problem;
 use crate::reconcile::observe::{Observation, listeners};
@@ -127,7 +127,7 @@ impl Ports<'_> {
         let wanted = self.target.effective().service(key)?;
         // A one-shot, such as a migration, that has completed listens on nothing.
         if !self.scope.service.verify.ports.is_on()
-            || wanted.lifetime == Lifetime::OneShot && self.observation.is_completed(key)
+            || wanted.lifetime.may_end() && self.observation.is_completed(key)
         {
             return None;
         }

@@ -30,7 +30,6 @@ use super::neighbour_polls::NeighbourPolls;
 use super::neighbours::Neighbours;
 use super::subject::{Subject, Watched};
 use crate::clients::Clients;
-use crate::decide::plan::Lifetime;
 use crate::decide::verdict::excuse::Excuse;
 use crate::decide::verdict::exits::{DELAY_RESET, ExitLog, recovery};
 use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
@@ -360,7 +359,7 @@ impl Track {
         // A start by hand resets the count.
         self.forgiven = self.forgiven.min(self.restarts);
         Ok(match (&seen.state, &seen.health) {
-            _ if subject.lifetime == Lifetime::OneShot && seen.has_succeeded() => Sign::Well,
+            _ if subject.lifetime.may_end() && seen.has_succeeded() => Sign::Well,
             // The engine reports a stop a moment after the exit, so only the second poll can tell a
             // stop on purpose from a crash.
             _ if has_ended && !had_ended => Sign::Unsettled,

@@ -29,9 +29,9 @@ pub(crate) fn obstacles_to_overlap(
         let model = Model::new(&stack.model);
         for (name, declared) in model.services() {
             let policy = service.for_compose_service(name);
-            // `Lasting` excludes one-shot jobs, which have no running container to overlap with.
+            // One-shot jobs have no running container to overlap with.
             if policy.update_order == UpdateOrder::StartFirst
-                && model.lifetime(name, declared) == Lifetime::Lasting
+                && model.lifetime(name, declared) != Lifetime::OneShot
             {
                 // `policy.data` says whether the old and the new container may share their data.
                 match obstacle(model, name, None, policy.data) {

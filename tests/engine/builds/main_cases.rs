@@ -9,7 +9,7 @@ use crate::support::{text, wait_for};
 
 #[test]
 fn a_changed_source_needs_a_build_until_a_new_image_is_there() {
-    let Some(sandbox) = shop::pushed(json!({})) else { return };
+    let Some(sandbox) = shop::pushed(json!({ "build": false })) else { return };
     sandbox.host_pull();
     shop::up_with_build(&sandbox, Builder::BuildKit);
     sandbox.plan_then_sync(0).assert_actions("db none adopted\nweb none adopted");

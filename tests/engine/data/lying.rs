@@ -63,9 +63,12 @@ fn discard_takes_one_copy_and_refuses_one_that_a_container_reads() {
 #[test]
 fn status_warns_of_a_build_context_that_would_take_the_copies_in() {
     let built = "  web: { build: . }\n";
-    let Some(sandbox) = running(built) else { return };
-    push(&sandbox, "2", built);
-    sandbox.renew(["sync"]).expect(0);
+    let Some(sandbox) = published() else { return };
+    sandbox.amend_config(|config| config["defaults"]["build"] = json!(false));
+    for tag in ["1", "2"] {
+        push(&sandbox, tag, built);
+        sandbox.renew(["sync"]).expect(0);
+    }
     sandbox.renew(["status"]).shows(&[".dockerignore", ".renew-data"]);
     sandbox.commit(&[(".dockerignore", "files\r\n**/.renew-data\r\n")], "Ignore the copies");
     sandbox.renew(["sync"]).expect(0);

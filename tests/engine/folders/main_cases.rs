@@ -40,7 +40,7 @@ fn a_folder_is_deployed_taken_down_and_brought_back_with_its_data() {
 
 #[test]
 fn a_kept_stack_is_listed_and_keeps_its_files_until_it_is_retired() {
-    let Some(sandbox) = discovering(&json!({})) else { return };
+    let Some(sandbox) = discovering(&json!({ "on_removed": "keep" })) else { return };
     sandbox.commit(&[("apps/wiki/site.conf", "a")], "A file");
     sandbox
         .push_stacks(&[("blog", ""), ("wiki", "    volumes: [\"./site.conf:/site.conf:ro\"]\n")]);

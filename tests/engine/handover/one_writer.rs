@@ -203,7 +203,7 @@ fn a_stop_for_a_backup_is_not_enough_and_a_stranger_holds_nobody_up() {
 #[test]
 fn a_taker_waits_for_the_containers_of_a_folder_that_has_left() {
     let Some(sandbox) = host(true) else { return };
-    sandbox.config(json!([{ "discover": "apps/*" }]));
+    sandbox.config(json!([{ "discover": "apps/*", "on_removed": "keep" }]));
     push(&sandbox, json!({ "db": writer(&sandbox, "rows") }), json!({}));
     sandbox.renew(["sync"]).expect(0);
     let services = json!({ "new": idle(), "taker": writer(&sandbox, "rows") });

@@ -153,6 +153,7 @@ fn a_dropped_container_and_a_volume_that_differs_are_warnings() {
     };
     let warnings = || status(&sandbox)["warnings"].as_array().expect("a list").clone();
     let reasons = || Vec::from_iter(warnings().iter().map(|it| text(it, "/reason").to_owned()));
+    sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = json!(false));
     let mut first = with_share("old");
     first["services"]["worker"] = stack("worker", 1)["services"]["worker"].take();
     pass(&sandbox, "worker", 1);

@@ -96,6 +96,11 @@ fn a_good_service_whose_old_version_fails_goes_forward_again() {
     );
     assert_eq!(["web", "exporter"].map(|name| version(&sandbox, name)), ["2", "1"]);
     sandbox.runs(&["exporter", "web"]);
+    let alarm = crate::change::asking::events(&sandbox, "failed").remove(0);
+    let started = sandbox.container("web")["State"]["StartedAt"].take();
+    let [told, started] =
+        [&alarm["ts"], &started].map(|it| it.as_str().expect("a time")[..19].to_owned());
+    assert!(alarm["reason"] == "rollback_failed" && told <= started, "it is told at once: {alarm}");
     let after = sandbox.ids();
     sandbox.plan_then_sync(2).assert_actions("exporter none quarantined\n web none settled");
     sandbox.only_changed(&after, &[]);

@@ -104,10 +104,10 @@ fn without_the_setting_a_secret_that_turns_into_ciphertext_waits() {
     sandbox.commit(&[("compose.yaml", STACK), ("pw.env", "plain"), ("key.env", "plain")], "Plain");
     sandbox.renew(["sync"]).expect(0);
     push(&sandbox, "hunter1", "k1");
-    sandbox
-        .plan_then_sync(3)
-        .output
-        .shows(&["encrypted_value: db would get pw.env", "auth gets key.env as it is"]);
+    sandbox.plan_then_sync(3).output.shows(&[
+        "encrypted_value: db would get pw.env",
+        "encrypted_value: auth would get key.env",
+    ]);
     for harm in ["kill db", "rm -sf db"] {
         sandbox.compose(harm.split(' '));
         sandbox.renew(["sync"]);

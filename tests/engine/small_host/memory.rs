@@ -93,6 +93,9 @@ fn a_large_mounted_file_that_has_changed_is_not_read_for_a_later_commit() {
     for script in ["yes line | head -c 100M", checksum] {
         shell(&sandbox, &format!("{script} >>author/large"));
         sandbox.commit(&[("compose.yaml", &stack)], "A large file");
+        // The checksum at its end makes it a file of sops, which needs consent.
+        sandbox.renew(["sync"]).expect(if script == checksum { 3 } else { 0 });
+        sandbox.renew(["accept", "app"]).expect(0);
         sandbox.renew(["sync"]).expect(0);
     }
     let limited = |command| sandbox.renew_by_shell(r#"ulimit -d 131072; exec "$@""#, [command]);

@@ -112,10 +112,9 @@ pub fn release(scope: RunScope<'_>, record: &mut LockedRecord<'_>, going_forward
 /// down. The `warnings` are those of the rollback.
 pub fn announce(scope: RunScope<'_>, going_forward: &GoingForward, warnings: &[Problem]) {
     let Some(failure) = going_forward.values().next() else { return };
-    let message =
-        format!("the new version has failed, and so has the old one: {}", failure.message);
+    let message = format!("in the rollback, the old version has failed: {}", failure.message);
     let advice = format!(
-        "renew starts the new one again; if that fails, push a fix; see `renew why {}`",
+        "renew now starts the new one again; if that fails too, push a fix; see `renew why {}`",
         scope.name()
     );
     let mut problem = Problem::engine(Cause::RollbackFailed, message, advice);

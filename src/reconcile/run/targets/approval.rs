@@ -137,9 +137,13 @@ impl Question {
 fn still_inherited(at: &Versions<'_>, inherited: &Keys, changes: &[Action]) -> Keys {
     let is_unsure =
         |key| at.image(key).is_some_and(|(_, it)| matches!(it.registry, Registry::Unknown(_)));
-    let kept = inherited
-        .iter()
-        .filter(|key| changes.iter().any(|it| it.belongs_to(key)) || is_unsure(key));
+    let is_unplanned = |key: &ServiceKey| {
+        at.exempt.contains(key)
+            || at.scope.service.for_compose_service(&key.service).mode != Mode::Apply
+    };
+    let kept = inherited.iter().filter(|key| {
+        changes.iter().any(|it| it.belongs_to(key)) || is_unsure(key) || is_unplanned(key)
+    });
     kept.cloned().collect()
 }
 

@@ -85,7 +85,7 @@ fn undecided(stack: &Stack, record: &Record) -> Vec<ServiceKey> {
     for (name, service) in model.services().filter(|(name, _)| !model.is_awaited(name)) {
         let key = ServiceKey::new(model.project(), name);
         let is_job = record.pending.baseline.role(&key) == Some(&Role::Job);
-        if model.lifetime(name, service) == Lifetime::OneShot
+        if model.lifetime(name, service).may_end()
             || is_job && model.stated_lifetime(name, service).is_none()
         {
             keys.push(key);
@@ -143,10 +143,11 @@ fn lifetime_of(
     containers: &[&Container],
 ) -> Result<Option<Lifetime>, Problem> {
     let (model, name) = (stack.model(), &key.service);
-    let is_stated = model.service(name).is_some_and(|it| model.stated_lifetime(name, it).is_some());
+    let Some(service) = model.service(name) else { return Ok(None) };
+    let is_stated = model.stated_lifetime(name, service).is_some();
     let has_completed = record.service(key).is_some_and(|it| it.completed);
     Ok(match record.pending.baseline.role(key) {
-        Some(Role::Job) => Some(Lifetime::OneShot),
+        Some(Role::Job) => (!model.lifetime(name, service).may_end()).then_some(Lifetime::Either),
         _ if has_completed => None,
         Some(Role::Server)
             if !is_stated || end_of(scope, record, containers)? == End::WithEngine =>

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::config::value::choice::OnFailure;
 use crate::decide::failure::{self, Fault, Ruling, Verdicts};
 use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Lifetime, ServiceKey};
+use crate::decide::plan::{Action, ServiceKey};
 use crate::decide::rollback::{ChangedServices, tied_to};
 use crate::decide::snapshots::writers::Stays;
 use crate::docker::engine::State;
@@ -192,9 +192,8 @@ fn verdicts(
     let select = |is_it: &dyn Fn(&ServiceKey) -> bool| {
         all.iter().filter(|key| is_it(key)).cloned().collect()
     };
-    let is_one_shot = |key: &ServiceKey| {
-        target.desired.service(key).is_some_and(|it| it.lifetime == Lifetime::OneShot)
-    };
+    let is_one_shot =
+        |key: &ServiceKey| target.desired.service(key).is_some_and(|it| it.lifetime.may_end());
     Verdicts {
         changed: describe(
             scope,

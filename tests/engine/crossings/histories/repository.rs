@@ -283,7 +283,7 @@ impl Stack {
         json!({
             "name": self.name,
             "compose_files": [format!("{}/compose.yaml", self.name)],
-            "remove_orphans": true,
+
             "approval_by_commit": true,
             "approval": if self.has(Part::Approval) { "major" } else { "never" },
             "snapshot": if self.has(Part::Snapshot) { json!(true) } else { json!([]) },

@@ -211,7 +211,7 @@ impl Repository {
             json!({
                 "name": name,
                 "compose_files": [format!("{name}/compose.yaml")],
-                "remove_orphans": true,
+
                 "approval_by_commit": true,
                 "heal": self.heal,
                 // The rows of a broken version count too, and a restore would set them aside.

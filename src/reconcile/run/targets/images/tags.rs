@@ -158,7 +158,7 @@ fn is_effective(
         let containers = observation.facts_of(&key).filter(|container| match container.state {
             ContainerState::Absent => false,
             // A rollback leaves the container of a failed one-shot, for its output.
-            ContainerState::Exited(1..) => user.lifetime == Lifetime::Lasting,
+            ContainerState::Exited(1..) => user.lifetime != Lifetime::OneShot,
             _ => true,
         });
         let mut ids: Vec<&String> = containers.map(|container| &container.image_id).collect();
