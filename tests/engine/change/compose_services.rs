@@ -29,6 +29,7 @@ fn an_added_service_is_started() {
 #[test]
 fn an_orphan_is_reported_and_kept() {
     let Some(sandbox) = three_running() else { return };
+    sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = json!(false));
     let before = sandbox.ids();
     sandbox.commit(&[("compose.yaml", &THREE.replace(DB, ""))], "No db");
     sandbox.plan_then_sync(0).assert_actions(
@@ -155,13 +156,13 @@ fn a_service_of_an_active_profile_is_started() {
 }
 
 #[test]
-fn a_deactivated_profile_leaves_its_containers_running() {
+fn a_deactivated_profile_leaves_its_containers_running_if_orphans_are_kept() {
     let Some(sandbox) = three_running() else { return };
     let four = format!("{THREE}  debug:\n    image: IMAGES/cache:1\n    profiles: [debug]\n");
     sandbox.commit(&[("compose.yaml", &four)], "A debugger");
     let service = |profiles: &[&str]| {
         json!([{
-            "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": true,
+            "name": "app", "compose_files": ["compose.yaml"], "remove_orphans": false,
             "profiles": profiles,
         }])
     };

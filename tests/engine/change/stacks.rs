@@ -131,6 +131,7 @@ fn a_file_that_does_not_resolve_does_not_stop_the_other() {
 #[test]
 fn a_service_that_must_be_built_is_named_and_does_not_stop_the_others() {
     let Some(sandbox) = three_pushed() else { return };
+    sandbox.amend_config(|config| config["defaults"]["build"] = json!(false));
     let built = format!("{THREE}  site:\n    build: .\n");
     sandbox.commit(&[("compose.yaml", &built), ("Dockerfile", "FROM scratch\n")], "A site");
     sandbox.plan_then_sync(0).assert_actions(

@@ -336,7 +336,7 @@ fn a_stack_that_leaves_is_no_orphan_of_another_in_its_project() {
 
 #[test]
 fn a_reverted_folder_that_never_ran_well_is_listed_as_left_running() {
-    let Some(sandbox) = discovering(&json!({})) else { return };
+    let Some(sandbox) = discovering(&json!({ "on_removed": "keep" })) else { return };
     let crashes = "    entrypoint: [/bin/sh, -c, exit 3]\n    restart: unless-stopped\n";
     sandbox.push_stacks(&[("blog", ""), ("wiki", crashes)]);
     sandbox.renew(["sync"]).expect(2);

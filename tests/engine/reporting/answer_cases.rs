@@ -31,7 +31,7 @@ fn without_a_branch_the_commit_of_the_clone_is_awaited() {
 
 #[test]
 fn a_host_without_services_has_an_answer() {
-    let Some(sandbox) = running(json!({})) else { return };
+    let Some(sandbox) = running(json!({ "on_removed": "keep" })) else { return };
     shell(&sandbox, "rm -r author/shop author/blog");
     sandbox.commit(&[("README", "1")], "Close both");
     sandbox.renew(["sync"]);

@@ -171,7 +171,7 @@ fn a_dropped_container_and_a_volume_that_differs_are_warnings() {
     assert_eq!(answers(&status(&sandbox)), GREEN);
     assert_eq!(reasons(), ["orphan", "volume_differs"]);
 
-    shell(&sandbox, text(&warnings()[0], "/resolution").split('`').nth(3).expect("a command"));
+    shell(&sandbox, text(&warnings()[0], "/resolution").split('`').nth(1).expect("a command"));
     assert_eq!(reasons(), ["volume_differs"]);
 }
 

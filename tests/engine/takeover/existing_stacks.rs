@@ -207,6 +207,7 @@ fn an_overridden_container_is_recreated_as_declared_once_accepted_or_removed() {
 #[test]
 fn an_orphan_that_returns_to_git_is_compared_with_its_old_definition() {
     let Some(sandbox) = by_hand(&[], &[]) else { return };
+    sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = false.into());
     sandbox.plan_then_sync(0);
     let before = sandbox.ids();
     let alone = "services:\n  db:\n    image: IMAGES/db:1\n";

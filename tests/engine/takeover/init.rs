@@ -60,15 +60,14 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
     let [web, site, vpn] = &config["services"].as_array().expect("services")[..] else {
         panic!("{config:#}\n{said}");
     };
-    assert_eq!(web["compose_files"], json!(["compose.yaml", "compose.override.yaml"]));
+    assert_eq!(web["compose_files"], json!(["."]));
     assert_eq!(site["per_service"], json!({ "loaded": { "image_check": "local" } }));
-    assert_eq!(config["defaults"]["build"], true);
+    assert_eq!(config["defaults"], json!(null));
     assert_eq!(vpn["profiles"], json!(["media"]));
     assert_eq!(vpn["env_file"], json!(sandbox.root().join("vpn.env")));
     for note in [
         "outside is not in git",
         "compose.override.yaml is not in git",
-        "`build:` in",
         "built or loaded here",
         "left out: idle/compose.yaml",
         "sync.sh deploys too",
@@ -83,24 +82,25 @@ fn init_describes_a_host_with_many_stacks_and_the_takeover_changes_nothing() {
 }
 
 #[test]
-fn init_sets_observe_mode_where_a_first_sync_would_change_a_container() {
+fn init_lets_wait_what_a_first_sync_would_change_and_leaves_out_what_does_not_resolve() {
     let Some(sandbox) = crate::three_pushed() else { return };
     let needy = ONE.replace("web: ", "needy: ").replace("none", "none, user: '${WHO:?}'");
     sandbox.commit(&[("needy/compose.yaml", &needy)], "A variable of the shell");
     sandbox.host_pull();
     shell(&sandbox, "WHO=0 docker compose -p SANDBOX-needy -f SANDBOX/needy/compose.yaml up -d");
     sandbox.compose(["up", "-d"]);
-    sandbox.compose(["kill", "cache"]);
+
     sandbox.publish("web:1");
     let before = sandbox.ids();
     let (config, said) = init(&sandbox);
-    let observe = json!({ "mode": "observe" });
-    assert_eq!(config["services"][0]["per_service"], json!({ "cache": observe, "web": observe }));
-    assert!(said.contains("web is only observed") && said.contains("needy is left out"), "{said}");
+    assert_eq!(config["services"][0]["per_service"], json!(null));
+    assert!(
+        said.contains("a sync would change web") && said.contains("needy is left out"),
+        "{said}"
+    );
     assert!(said.contains("nothing sets WHO") && !said.contains("fix the compose file"), "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
-    assert_eq!(sandbox.container("cache")["State"]["Running"], false);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_stack_is_found_after_its_file_was_renamed_and_after_renew_rolled_it_back() 
         "cd SANDBOX; cp compose.yaml old.yml; docker compose -f old.yml up -d; rm old.yml",
     );
     let (config, said) = init(&sandbox);
-    assert_eq!(config["services"][0]["compose_files"], json!(["compose.yaml"]));
+    assert_eq!(config["services"][0]["compose_files"], json!(["."]));
     assert!(said.contains("compose files are a guess"), "{said}");
 
     let two = format!("{ONE}  side: {{image: 'IMAGES/web:1', network_mode: none}}\n");
@@ -124,10 +124,8 @@ fn a_stack_is_found_after_its_file_was_renamed_and_after_renew_rolled_it_back() 
     sandbox.renew(["sync"]).expect(2);
     sandbox.renew(["leave"]).expect(0);
     let (again, said) = init(&sandbox);
-    // Git still has the bad version.
-    let mut expected = config["services"].clone();
-    expected[0]["per_service"] = json!({ "web": { "mode": "observe" } });
-    assert_eq!(again["services"], expected, "{said}");
+    assert_eq!(again["services"], config["services"], "{said}");
+    assert!(said.contains("a sync would change web"), "git still has the bad version: {said}");
 }
 
 #[test]
@@ -150,7 +148,7 @@ fn a_stack_in_the_network_of_another_follows_it_in_the_same_sync() {
 }
 
 #[test]
-fn a_pattern_takes_neither_a_folder_that_was_only_pushed_nor_the_order_of_joined_stacks() {
+fn a_folder_that_was_only_pushed_waits_and_joined_stacks_keep_their_order() {
     let Some(sandbox) = one_pulled() else { return };
     let client = ONE.replace("web: ", "client: ").replace("none", "'container:SANDBOX-z-z-1'");
     let [b, z] = ["b: ", "z: "].map(|name| ONE.replace("web: ", name));
@@ -169,9 +167,15 @@ fn a_pattern_takes_neither_a_folder_that_was_only_pushed_nor_the_order_of_joined
     };
     assert_eq!(
         [&first["compose_files"], &second["compose_files"]],
-        [&json!([at_z]), &json!([at_a])]
+        [at_z, at_a].map(|file| json!([file.trim_end_matches("/compose.yaml")])).each_ref()
     );
-    assert_eq!(*pattern, json!({ "discover": "apps/*", "exclude": [sandbox.fill("SANDBOX-new")] }));
+    assert_eq!(*pattern, json!({ "discover": "apps/*" }));
+    let before = sandbox.ids();
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.renew(["approve", &sandbox.fill("SANDBOX-new")]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&["b", "client", "web", "z"]);
 }
 
 #[test]
@@ -229,17 +233,10 @@ fn two_folders(second: &str) -> Option<Sandbox> {
     Some(sandbox)
 }
 
-/// Runs `init URL` with these variables, and returns the `defaults` that it writes.
-fn defaults_of_a_clone(sandbox: &Sandbox, variables: &str) -> Value {
-    let init = "\"$@\" init $(git -C SANDBOX remote get-url origin) --dir new -c new.json";
-    let script = format!("rm -rf new new.json; {variables} {init} >&2; cat new.json");
-    shell(sandbox, &script).json()["defaults"].take()
-}
-
 #[test]
 fn a_compose_service_that_is_deleted_after_init_goes() {
     let Some(sandbox) = two_folders("worker") else { return };
-    assert_eq!(defaults_of_a_clone(&sandbox, "")["remove_orphans"], true);
+
     init(&sandbox);
     sandbox.renew(["sync"]).expect(0);
     sandbox.commit(&[(FOLDER_A, ONE)], "No worker");
@@ -248,30 +245,15 @@ fn a_compose_service_that_is_deleted_after_init_goes() {
 }
 
 #[test]
-fn init_spares_the_orphans_that_a_host_has_or_may_have() {
+fn an_orphan_that_is_older_than_init_stays() {
     let Some(sandbox) = two_folders("worker") else { return };
-    shell(&sandbox, "docker kill SANDBOX-a-worker-1; touch mute.sock");
     // The working tree stays behind, and still declares it.
     sandbox.commit(&[(FOLDER_A, ONE)], "No worker");
-    for (variables, expected) in [
-        ("", json!(null)),
-        ("DOCKER_HOST=unix://$PWD/mute.sock", json!(null)),
-        ("DOCKER_HOST=unix://$PWD/not-installed.sock", json!(true)),
-    ] {
-        assert_eq!(
-            defaults_of_a_clone(&sandbox, variables)["remove_orphans"],
-            expected,
-            "{variables}"
-        );
-    }
     let before = sandbox.ids();
-    let (config, said) = init(&sandbox);
-    assert_eq!(config["defaults"]["on_removed"], "down");
-    assert!(said.contains(&sandbox.fill("it would remove SANDBOX-a-worker-1.")), "{said}");
+    let (_, said) = init(&sandbox);
+    assert!(said.contains("kept, because renew has not deployed it"), "{said}");
     sandbox.renew(["sync"]).expect(0);
     sandbox.only_changed(&before, &[]);
-    sandbox.commit(&[(".doco-cd.yml", "auto_discover: true\n")], "A tool that removes orphans");
-    assert_eq!(defaults_of_a_clone(&sandbox, "")["remove_orphans"], json!(null));
 }
 
 #[test]
