@@ -138,7 +138,10 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     // `MadeOtherwise` marks a container from a definition that is not in git. If it needs no
     // change, accepting recreates it, so that happens only if the operator has nothing else to
     // accept.
-    let nothing_applies = !refusals.iter().any(applies);
+    let is_adopted = |danger: &Danger| {
+        danger.kind == DangerKind::ProjectMismatch && record.accepted.contains(&danger.fingerprint)
+    };
+    let nothing_applies = !refusals.iter().any(|danger| applies(danger) && !is_adopted(danger));
     refusals.retain(|danger| {
         applies(danger) || nothing_applies && danger.kind == DangerKind::MadeOtherwise
     });
