@@ -55,6 +55,21 @@ fn a_new_version_of_a_server_must_not_end_unless_it_says_so() {
 }
 
 #[test]
+fn a_server_that_is_never_restarted_may_end_but_its_next_version_must_serve() {
+    let Some(sandbox) = running(SERVER, "0s") else { return };
+    push(&sandbox, SERVER, "restart: 'no'");
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, "echo usage", "restart: 'no'");
+    sandbox.kill_before_up(["sync"]);
+    sandbox.renew(["sync"]).expect(2).logs(&["exited with code 0"]);
+    sandbox.runs(&["web"]);
+    end(&sandbox);
+    sandbox.renew(["retry", "app"]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.plan_then_sync(0).assert_actions("web none completed");
+}
+
+#[test]
 fn a_new_version_of_a_worker_must_not_end() {
     let Some(sandbox) = running(WORKER, "1s") else { return };
     push(&sandbox, "echo usage", "");

@@ -146,11 +146,18 @@ fn lifetime_of(
     let Some(service) = model.service(name) else { return Ok(None) };
     let is_stated = model.stated_lifetime(name, service).is_some();
     let has_completed = record.service(key).is_some_and(|it| it.completed);
+    // A `restart: "no"` under which a server runs does not say that its next version is a job.
+    let released = record.service(key).map(|it| &it.definition["service"]);
+    let serves_as_stated = released.and_then(|it| model.stated_lifetime(name, it))
+        == Some(Lifetime::Either)
+        && containers.iter().any(|it| it.state == State::Running);
     Ok(match record.pending.baseline.role(key) {
         Some(Role::Job) => (!model.lifetime(name, service).may_end()).then_some(Lifetime::Either),
         _ if has_completed => None,
         Some(Role::Server)
-            if !is_stated || end_of(scope, record, containers)? == End::WithEngine =>
+            if !is_stated
+                || serves_as_stated
+                || end_of(scope, record, containers)? == End::WithEngine =>
         {
             Some(Lifetime::Lasting)
         }
