@@ -165,7 +165,7 @@ impl Origin {
         Ok(Origin { commit: commit.to_owned(), stack, declared, hashes, other_files })
     }
 
-    /// The same stack as another commit declares it.
+    /// The same stack as another commit declares it, without an override that git has added since.
     ///
     /// # Errors
     /// Fails if the commit is missing, or compose cannot resolve the stack there.
@@ -177,8 +177,15 @@ impl Origin {
         commit: &Commit,
         all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
-        let resolved = resolve_at(cx, service, stack, env, commit)?;
-        let stack = Stack::with_hashed_inputs(stack.spec.clone(), resolved);
+        let mut older = stack.clone();
+        for file in stack.spec.files.iter().skip(1) {
+            let is_in = |it: &Commit| cx.git.content_at(&it.id, &file.to_string_lossy());
+            if is_in(commit)?.is_none() && is_in(cx.target)?.is_some() {
+                older.spec.files.retain(|it| it != file);
+            }
+        }
+        let resolved = resolve_at(cx, service, &older, env, commit)?;
+        let stack = Stack::with_hashed_inputs(older.spec, resolved);
         let stacks = Stacks::new(vec![stack.clone()], env.clone());
         let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();

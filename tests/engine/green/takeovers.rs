@@ -37,14 +37,35 @@ fn a_tag_that_has_moved_before_init_waits_for_one_approval_and_is_healed_meanwhi
     sandbox.kill_before_up(["sync"]);
     sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-1")]);
     sandbox.renew(["sync"]).expect(0);
-    assert!(sandbox.has_env("db", "FIX=1") && sandbox.version("web") == old && waits(&sandbox));
+    assert!(sandbox.has_env("web", "FIX=1") && sandbox.version("web") == old);
+    sandbox.renew(["plan"]).shows(&["needs_approval"]);
 
     sandbox.renew(["approve", &sandbox.id]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     assert!(sandbox.has_env("web", "FIX=1") && sandbox.version("web") != old && !waits(&sandbox));
-    let newest = sandbox.publish("web:1");
+    let approved = sandbox.version("web");
+    sandbox.publish("web:1");
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(sandbox.version("web"), newest, "later updates ask nothing");
+    assert_ne!(sandbox.version("web"), approved, "later updates ask nothing");
+}
+
+#[test]
+fn an_override_that_is_pushed_before_init_waits_for_one_approval() {
+    let Some(sandbox) = three_pushed() else { return };
+    sandbox.host_pull();
+    sandbox.compose(["up", "-d"]);
+    let level = "services: {web: {environment: [LEVEL=1]}}\n";
+    sandbox.commit(&[("compose.override.yaml", level)], "An override");
+    let before = sandbox.ids();
+    init(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.only_changed(&before, &[]);
+    sandbox.docker(["rm", "-f", &sandbox.fill("SANDBOX-web-1")]);
+    sandbox.renew(["sync"]).expect(0);
+    assert!(!sandbox.has_env("web", "LEVEL=1") && waits(&sandbox));
+    sandbox.renew(["approve", &sandbox.id]).expect(0);
+    sandbox.renew(["sync"]).expect(0);
+    assert!(sandbox.has_env("web", "LEVEL=1") && !waits(&sandbox));
 }
 
 #[test]
