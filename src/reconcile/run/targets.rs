@@ -196,14 +196,7 @@ impl Target {
             to_be_pulled: BTreeSet::new(),
         };
         // First come the waits of the whole service, which `read_desired` passes to the planner.
-        if let Some(part) = target.stacks.unusable() {
-            target.found_waits.add(Waiter::All, Why::Unusable(part));
-        } else if scope.is_beside_build() {
-            target.found_waits.add(Waiter::All, Why::Build);
-        } else if record.order_stage() == Some(&OrderStage::Open) {
-            // A `renew rollback` has been ordered, and has not begun yet.
-            target.found_waits.add(Waiter::All, Why::Rollback);
-        }
+        target.find_waits_of_all(scope, record);
         target.check_window(scope, record)?;
         // A newer commit is still being downloaded, so this one is out of date.
         if cx.clients.awaits_download.get() && target.found_waits.of_all().is_none() {
@@ -232,6 +225,17 @@ impl Target {
         encrypted_files::enter(scope, &target.stacks, record, &mut target.desired);
         target.choose_fallback(scope, record, None)?;
         Ok(target)
+    }
+
+    fn find_waits_of_all(&mut self, scope: RunScope<'_>, record: &Record) {
+        if let Some(part) = self.stacks.unusable() {
+            self.found_waits.add(Waiter::All, Why::Unusable(part));
+        } else if scope.is_beside_build() {
+            self.found_waits.add(Waiter::All, Why::Build);
+        } else if record.order_stage() == Some(&OrderStage::Open) {
+            // A `renew rollback` has been ordered, and has not begun yet.
+            self.found_waits.add(Waiter::All, Why::Rollback);
+        }
     }
 
     /// Observes containers and images, as if the `unpulled` tags had not moved in their registries.
