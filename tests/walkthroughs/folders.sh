@@ -37,7 +37,7 @@ db_has() { shows "$1 " docker exec shop-db-1 cat /VERSION; }
 write_data shop
 publish 2.0
 block updates/ask-before-an-update.1 >>apps/shop/compose.yaml
-block snapshots/snapshots.1 | grep snapshot: >>apps/shop/compose.yaml
+block snapshots/stop-the-stack-for-a-copy.1 | grep snapshot: >>apps/shop/compose.yaml
 sed -i '/^  db:/,$s/busybox:1.36/busybox:2.0/' apps/shop/compose.yaml
 push
 renew sync shop

@@ -19,6 +19,9 @@ same "$(containers web)" "$before"
 grep 'LEVEL: edited' /srv/stacks/edited/compose.yaml
 
 step migrating/switch-over.1
+shows needs_approval renew status behind
+renew approve behind
+renew sync
 web_has LEVEL=pending behind
 shows refs/renew/saved renew status
 set_level later

@@ -5,7 +5,7 @@ step moving/to-another-host.1
 docker volume rm shop_data
 step moving/to-another-host.2
 renew resume shop
-renew sync
+renew start shop
 eventually has_data shop
 
 step moving/rename-a-volume.1

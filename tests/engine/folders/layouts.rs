@@ -8,7 +8,7 @@ use crate::support::wait_for;
 
 #[test]
 fn a_rename_replaces_the_old_containers_once_the_new_ones_can_start() {
-    let Some(sandbox) = discovering(&json!({})) else { return };
+    let Some(sandbox) = discovering(&json!({ "on_removed": "keep" })) else { return };
     let irc = "    container_name: SANDBOX-irc\n    environment: [A=1, B=2, C=3, D=4]\n";
     sandbox.push_stacks(&[("www", "    env_file: site.env\n"), ("irc", irc), ("old", VOLUME)]);
     sandbox.host_pull();

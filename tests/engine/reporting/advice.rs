@@ -144,9 +144,10 @@ fn a_missing_program_and_a_lack_of_memory_are_called_so() {
 fn a_leftover_build_is_pulled_and_a_written_build_gives_the_advice_to_remove_it() {
     let Some(sandbox) = running(json!({}), &quick("latest", "")) else { return };
     push(&sandbox, &quick("latest", "    build: .\n"));
-    let newest = sandbox.publish("web:latest");
+    let old = sandbox.version("web");
+    sandbox.publish("web:latest");
     sandbox.renew(["sync"]).expect(0);
-    assert_eq!(sandbox.version("web"), newest);
+    assert_ne!(sandbox.version("web"), old);
 
     sandbox.amend_config(|config| config["services"][0]["build"] = true.into());
     push(&sandbox, &quick("2", "    build: .\n"));

@@ -107,7 +107,7 @@ fn each_version_of_a_rollback_is_named_with_its_own_failure() {
     push(&sandbox, &stack("3", ": >/data/new"));
     sandbox.renew(["follow", "app"]);
     sandbox.renew(["sync"]).expect(2);
-    let failed = events(&sandbox, "failed").remove(0);
+    let failed = events(&sandbox, "failed").remove(1);
     assert!(
         failed["msg"]
             .as_str()

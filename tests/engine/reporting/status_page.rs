@@ -38,7 +38,7 @@ fn the_page_puts_problems_first_escapes_markup_and_hides_secrets() {
 
     let mut rest = html.as_str();
     for next in [
-        "<h1>0 of 1 service as declared, 1 thing can wait",
+        "<h1>0 of 1 service as declared, app was rolled back",
         "<h2>Services",
         "and was rolled back",
         "runs (release 1)",
