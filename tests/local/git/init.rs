@@ -345,7 +345,7 @@ fn a_choice_of_files_is_offered_and_doco_cd_makes_it_too() {
     init(&world, &[]).has(
         json!([
             named("portal", "compose.prod.yml", "portal"),
-            named("shop", "apps/shop/compose.yaml", "shop-prod"),
+            named("shop", "apps/shop", "shop-prod"),
             { "discover": "apps/*" },
         ]),
         &[],

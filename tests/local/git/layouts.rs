@@ -19,7 +19,7 @@ fn production_files_keep_the_pattern() {
         json!([{"discover": "apps/*", "files": ["compose.yaml", "compose.prod.yaml"]}]),
         &["a, b, c"],
     );
-    assert_eq!(drafted.config["defaults"]["on_removed"], "down");
+    assert_eq!(drafted.config["defaults"]["on_removed"], json!(null));
     assert!(drafted.valid.contains(r#"["apps/b/compose.yaml","apps/b/compose.prod.yaml"]"#));
 }
 
@@ -87,10 +87,10 @@ fn strays_libraries_agents_and_variants_do_not_widen_what_runs() {
 }
 
 #[test]
-fn profiles_are_named_and_orphans_go_as_before() {
+fn profiles_are_named_and_only_kept_orphans_are_written() {
     let stack = format!("{APP}    profiles: [proxy]\n");
     for (line, expected) in [
-        ("remove_orphans: true # yes", json!(true)),
+        ("remove_orphans: true # yes", json!(null)),
         ("", json!(null)),
         ("remove_orphans: false", json!(false)),
     ] {
@@ -126,7 +126,7 @@ fn compose_file_is_read_with_its_separator_and_from_a_sample() {
     let world = repository(&[], &files);
     let drafted = init(&world, &[]);
     drafted.has(
-        listed(&["compose.yaml", "docker/dev.yml"]),
+        json!([{ "name": "shop", "compose_files": ["."] }]),
         &["names docker/dev.yml", "--file docker/prod.yml"],
     );
     assert!(!drafted.valid.contains("override_unlisted"), "{}", drafted.valid);
@@ -232,7 +232,7 @@ fn a_part_whose_mounts_are_written_from_the_top_is_left_out() {
             json!([top, { "discover": "apps/*", "exclude": ["wiki"] }]),
             &["left out apps/wiki: it mounts ./apps/wiki/config"],
         );
-        let wiki = json!([{ "name": "wiki", "compose_files": ["apps/wiki/compose.yaml"] }]);
+        let wiki = json!([{ "name": "wiki", "compose_files": ["apps/wiki"] }]);
         init(&world, &["--only", "apps/wiki"]).has(wiki, &["starts on an empty folder"]);
     }
 }
