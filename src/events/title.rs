@@ -166,8 +166,14 @@ impl Deed {
 }
 
 /// The title of a problem of a service.
-pub(super) fn of_problem(name: EventName, serving: &Serving) -> Option<String> {
+pub(super) fn of_problem(
+    name: EventName,
+    serving: &Serving,
+    change: Option<&HistoryEntry>,
+) -> Option<String> {
+    let has_restored = change.is_some_and(|it| !it.set_aside.is_empty());
     let what = match name {
+        EventName::RolledBack if has_restored => "rolled back with its data",
         EventName::RolledBack => "rolled back",
         EventName::Failed => "failed",
         EventName::Quarantined => "skips a change that failed",

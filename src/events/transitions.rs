@@ -180,7 +180,8 @@ impl<'a> News<'a> {
             if let (Known(name), Some(serving)) =
                 (&line.event, run.details.and_then(|it| it.serving.as_ref()))
             {
-                line.title = line.title.take().or_else(|| title::of_problem(*name, serving));
+                line.title =
+                    line.title.take().or_else(|| title::of_problem(*name, serving, run.change));
             }
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }

@@ -74,7 +74,12 @@ fn a_rollback_with_data_names_one_copy_and_the_way_on() {
     }
     let Some(sandbox) = running(json!({ "snapshot": ["data"] }), &app("1", "")) else { return };
     listen(&sandbox);
-    let failed = deploy(&sandbox, &app("3", ""), 2, &["app rolled back, the old version serves"]);
+    let failed = deploy(
+        &sandbox,
+        &app("3", ""),
+        2,
+        &["app rolled back with its data, the old version serves"],
+    );
     let without_paths = failed.replace(&*sandbox.root().to_string_lossy(), "");
     assert!(without_paths.len() < 730 && !failed.contains(".renew-data"), "{failed}");
     deploy(&sandbox, &app("2", ""), 0, &["app updated to 2", "app recovered"]);
