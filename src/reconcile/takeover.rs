@@ -21,9 +21,11 @@
 //! Mounted files are traced separately. The `nginx.conf` that `web` sees is the one in the working
 //! tree, which may be *unmoved*: still that of an older commit than the target.
 
+mod dropped;
 pub mod hand_built;
 mod later_additions;
 mod likeness;
+mod old_folder;
 pub mod origin;
 
 use std::collections::BTreeSet;
@@ -123,6 +125,9 @@ pub fn take_over(
             record.paths.extend(stacks.paths());
             (record.release, record.newest_release) = (1, 1);
         }
+    }
+    if is_first_record {
+        dropped::adopt(cx, service, stacks, record, &mut joins)?;
     }
     Ok(())
 }

@@ -3,9 +3,9 @@
 //!
 //! renew finds an outdated image by comparing its recorded sources, the *recipe*, with git. An
 //! image from a person's `docker compose build` has no recipe on record. It counts as built from
-//! the commit that was checked out, so that merely adopting a stack builds nothing. If renew has
-//! built and marked the image itself, the mark counts instead, since the working tree may have
-//! moved on.
+//! the commit that was checked out where its containers were started, so that merely adopting a stack
+//! builds nothing. If that commit is unknown, the image counts as outdated. If renew has built and
+//! marked the image itself, the mark counts instead, since the working tree may have moved on.
 //!
 //! The *mark* is an extra tag with the *lineage* of the image, a hash of its sources and of the
 //! base images that renew builds for it. `Builder::Operator` means that building the image is left
@@ -13,7 +13,8 @@
 
 use std::collections::BTreeSet;
 
-use super::origin::resolve_at;
+use super::old_folder::StartedFrom;
+use super::origin::{resolve_at, without_later_files};
 use crate::config::Service;
 use crate::decide::plan::Builder;
 use crate::docker::engine::Image;
@@ -73,7 +74,15 @@ pub fn note(
         if !is_news(cx, source, record, reference, &image)? {
             continue;
         }
-        let commit = origin(cx, record, reference, &image)?;
+        let commit = match started_from(cx, record, reference, source)? {
+            StartedFrom::WorkingTree => origin(cx, record, reference, &image)?,
+            StartedFrom::OtherClone(commit) => commit,
+            StartedFrom::Unknown => {
+                let built = Recipe::default().built(id, BaseImages::new(), now);
+                record.images.record_build(reference, built);
+                continue;
+            }
+        };
         let recipe = match recipe_at(cx, service, stacks, source, &commit) {
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
             found => found.inspect_err(|problem| log::debug!("{problem}")).ok().flatten(),
@@ -122,8 +131,28 @@ fn is_news(
     })
 }
 
-/// The commit that an image counts as built from: the one that was checked out before this pass.
-/// Other services may have moved the branch, so an older image goes by an older commit.
+/// The place from which the containers of an image were started, if this run has adopted them. Any
+/// later build by hand is made in the working tree.
+fn started_from(
+    cx: &Context<'_>,
+    record: &Record,
+    reference: &str,
+    source: &Source<'_>,
+) -> Result<StartedFrom, Problem> {
+    for (key, past) in record.services() {
+        if past.first_seen.is_some() && (past.image == reference || key == source.key) {
+            let containers = cx.clients.engine()?.containers(&key.project)?;
+            if let Some(container) = containers.iter().find(|it| it.belongs_to(&key)) {
+                return StartedFrom::of(cx, container);
+            }
+        }
+    }
+    Ok(StartedFrom::WorkingTree)
+}
+
+/// The commit that an image of the working tree counts as built from: the one that was checked out
+/// before this pass. Other services may have moved the branch, so an older image goes by an older
+/// commit.
 fn origin(
     cx: &Context<'_>,
     record: &Record,
@@ -162,7 +191,8 @@ fn recipe_at(
     {
         return Ok(None);
     }
-    let mut resolved = resolve_at(cx, service, source.stack, &stacks.env, commit)?;
+    let older = without_later_files(cx, source.stack, commit)?;
+    let mut resolved = resolve_at(cx, service, &older, &stacks.env, commit)?;
     // A compose service that had no `build:` section runs an image that has nothing of this recipe.
     let name = &source.key.service;
     Ok(Model::new(&resolved.model)

@@ -102,6 +102,25 @@ pub fn resolve_at(
     plain.conclude(resolver.resolve(&stack.spec, env, cx.clients.clock.now()))
 }
 
+/// A stack without the overrides that git has added since a commit.
+///
+/// # Errors
+/// Fails if git cannot read a commit.
+pub fn without_later_files(
+    cx: &Context<'_>,
+    stack: &Stack,
+    commit: &Commit,
+) -> Result<Stack, Problem> {
+    let mut older = stack.clone();
+    for file in stack.spec.files.iter().skip(1) {
+        let is_in = |it: &Commit| cx.git.content_at(&it.id, &file.to_string_lossy());
+        if is_in(commit)?.is_none() && is_in(cx.target)?.is_some() {
+            older.spec.files.retain(|it| it != file);
+        }
+    }
+    Ok(older)
+}
+
 /// A version of a stack from which containers may have been created.
 pub struct Origin {
     /// The commit that declares it; empty if there is none.
@@ -177,13 +196,7 @@ impl Origin {
         commit: &Commit,
         all_unrecorded: &[Unrecorded],
     ) -> Result<Origin, Problem> {
-        let mut older = stack.clone();
-        for file in stack.spec.files.iter().skip(1) {
-            let is_in = |it: &Commit| cx.git.content_at(&it.id, &file.to_string_lossy());
-            if is_in(commit)?.is_none() && is_in(cx.target)?.is_some() {
-                older.spec.files.retain(|it| it != file);
-            }
-        }
+        let older = without_later_files(cx, stack, commit)?;
         let resolved = resolve_at(cx, service, &older, env, commit)?;
         let stack = Stack::with_hashed_inputs(older.spec, resolved);
         let stacks = Stacks::new(vec![stack.clone()], env.clone());
