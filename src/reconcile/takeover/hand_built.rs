@@ -85,7 +85,13 @@ pub fn note(
         };
         let recipe = match recipe_at(cx, service, stacks, source, &commit) {
             Err(problem) if problem.trouble == Trouble::Interrupted => return Err(problem),
-            found => found.inspect_err(|problem| log::debug!("{problem}")).ok().flatten(),
+            // Without the recipe, git can still tell that the image has other sources.
+            Err(problem) => {
+                log::debug!("{problem}");
+                let paths = source.recipe.paths.values().cloned().collect();
+                cx.git.differ_in((&commit.id, &cx.target.id), &paths)?.then(Recipe::default)
+            }
+            Ok(recipe) => recipe,
         };
         let recipe = recipe.as_ref().unwrap_or(source.recipe);
         let built = BuiltImage { commit: commit.id, ..recipe.built(id, BaseImages::new(), now) };

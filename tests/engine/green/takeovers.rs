@@ -278,6 +278,17 @@ fn a_new_clone_trusts_a_build_only_if_the_old_folder_shows_the_same_sources() {
 }
 
 #[test]
+fn a_stale_build_is_found_although_its_compose_file_has_been_renamed_since() {
+    let Some(sandbox) = shop::pushed(json!({})) else { return };
+    up_in_old_clone(&sandbox, "up -d --build");
+    sandbox.commit(&[("web/version", "2")], "New code");
+    sandbox.push_after("mv compose.yaml docker-compose.yml");
+    init_new_clone(&sandbox);
+    sandbox.renew(["sync"]).expect(3).shows(&["recreate (build)"]);
+    assert!(waits(&sandbox));
+}
+
+#[test]
 fn a_second_accept_replaces_what_was_made_otherwise_in_an_adopted_project() {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("web:1");
