@@ -108,14 +108,15 @@ fn a_build_waits_for_its_window_and_its_mode() {
 }
 
 #[test]
-fn init_turns_building_on() {
+fn a_build_follows_init_without_a_setting() {
     let Some(sandbox) = shop::pushed(json!({})) else { return };
     sandbox.commit(&[("compose.yaml", &format!("name: SANDBOX\n{STACK}"))], "A name");
     sandbox.host_pull();
     std::fs::remove_file(sandbox.root().join("renew.json")).expect("to remove it");
     let remote = sandbox.root().join("remote.git").display().to_string();
-    let output = sandbox.renew(["init", &remote, "--dir", "clone"]).expect(0);
-    assert!(format!("{output}").contains("`build:` in"), "{output}");
+    sandbox.renew(["init", &remote, "--dir", "clone"]).expect(0);
+    let written = std::fs::read_to_string(sandbox.root().join("renew.json")).expect("a file");
+    assert!(!written.contains("\"build\""), "{written}");
     sandbox.renew(["plan"]).expect(0).shows(&["web build+start missing"]);
 }
 

@@ -247,8 +247,9 @@ fn a_compose_service_that_is_deleted_after_init_goes() {
 #[test]
 fn an_orphan_that_is_older_than_init_stays() {
     let Some(sandbox) = two_folders("worker") else { return };
-    // The working tree stays behind, and still declares it.
     sandbox.commit(&[(FOLDER_A, ONE)], "No worker");
+    // The working tree no longer declares it either, so somebody may have started it on purpose.
+    sandbox.host_pull();
     let before = sandbox.ids();
     let (_, said) = init(&sandbox);
     assert!(said.contains("kept, because renew has not deployed it"), "{said}");
