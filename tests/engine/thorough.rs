@@ -141,6 +141,7 @@ mod green {
 
     mod builds;
     mod endings;
+    mod histories;
     mod removals;
     mod takeovers;
 }
