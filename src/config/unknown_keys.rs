@@ -191,3 +191,18 @@ fn unknown_key(shape: &Shape, path: &str, key: &str) -> ValueError {
         None => ValueError::new(message, "keys of your own start with \"x-\""),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::config::parse;
+
+    #[test]
+    fn a_key_of_the_top_level_in_a_section_is_sent_there() {
+        let text = br#"{ "defaults": { "run_on_start": true }, "services": [] }"#;
+        let errors = parse(text, Path::new("/renew.json")).map(drop).unwrap_err();
+        let said = format!("{errors:?}");
+        assert!(said.contains("it belongs at the top of the file"), "{said}");
+    }
+}

@@ -92,7 +92,7 @@ mod data {
     #[allow(dead_code, reason = "as above")]
     mod shop;
     #[allow(dead_code, reason = "as above")]
-    mod store;
+    pub mod store;
 }
 mod data_guards {
     pub mod accept;
@@ -142,6 +142,7 @@ mod green {
     mod builds;
     mod endings;
     mod histories;
+    mod messages;
     mod removals;
     mod takeovers;
 }

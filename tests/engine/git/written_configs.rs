@@ -1,13 +1,12 @@
 //! Rollbacks of a program that rewrites its tracked config, with and without `git_wins`.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::written::{on_host, saved};
 use crate::change::asking::{configure, events, push, web};
 use crate::crossings::configs::program::{CONFIG, Declared, Flaw, loaded, type_in};
 use crate::fixtures::shell;
-use crate::support::Sandbox;
-use crate::support::text;
+use crate::support::{Sandbox, text, wait_for};
 
 const PLAIN: Declared = Declared::FIRST;
 const LISTED: Declared = Declared { git_wins: true, ..PLAIN };
@@ -55,6 +54,7 @@ fn a_failed_rollback_is_told_briefly_with_a_commit_that_repairs_it() {
         advice.contains("conf/app.yaml did not go back") && !advice.contains("data/db"),
         "{report}"
     );
+    assert!(!events(&sandbox, "failed").is_empty());
     for event in events(&sandbox, "failed") {
         let words = format!("{} {}", text(&event, "/msg"), text(&event, "/resolution"));
         assert!(words.contains(OFFER) && words.split(' ').count() < 75, "{words}");
@@ -65,6 +65,30 @@ fn a_failed_rollback_is_told_briefly_with_a_commit_that_repairs_it() {
     assert_loaded(&sandbox, 1, "schema 1, filled in, level 2");
     let told = format!("{}{}", sandbox.renew(["why", "app"]), sandbox.renew(["wait"]).expect(0));
     assert!(!told.contains("the tag moved") && !told.contains("keeps conf/app.yaml"), "{told}");
+}
+
+#[test]
+fn a_failed_rollback_is_told_before_the_new_version_starts_again() {
+    let Some(sandbox) = running(PLAIN) else { return };
+    let receiver = json!([{ "kind": "gotify", "command": ["tee", "-a", "notices"] }]);
+    sandbox.amend_config(|config| config["notify"] = receiver.clone());
+    Declared { version: 2, schema: 2, flaw: Flaw::Sick, ..PLAIN }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(2);
+
+    let time = |it: &str| chrono::DateTime::parse_from_rfc3339(it).expect("a time");
+    let (told, container) = (events(&sandbox, "failed").remove(0), sandbox.container("web"));
+    assert!(time(text(&told, "/ts")) < time(text(&container, "/Created")), "{told:#}");
+    let notice = wait_for("a notice", 60, || {
+        let all = std::fs::read_to_string(sandbox.root().join("notices")).ok()?;
+        serde_json::Deserializer::from_str(&all).into_iter::<Value>().next()?.ok()
+    });
+    let words = format!("{} {}", text(&notice, "/title"), text(&notice, "/message"));
+    assert!(words.contains("could not be rolled back") && words.contains(OFFER), "{words}");
+    assert!(words.split_whitespace().count() < 100, "{words}");
+
+    Declared { level: 2, ..LISTED }.push(&sandbox);
+    sandbox.renew(["sync"]).expect(0);
+    assert_loaded(&sandbox, 1, "schema 1, filled in, level 2");
 }
 
 #[test]
@@ -136,12 +160,10 @@ fn a_failed_probation_names_the_file_or_brings_it_back() {
             sandbox.renew(["sync"]).expect(0);
         }
         sandbox.shell_in("web", "rm /loaded");
-        crate::support::wait_for("a failed check", 120, || {
+        wait_for("a failed check", 120, || {
             (sandbox.container("web")["State"]["Health"]["Status"] == "unhealthy").then_some(())
         });
-        crate::support::wait_for("the rollback", 300, || {
-            (sandbox.renew(["sync"]).code == 2).then_some(())
-        });
+        wait_for("the rollback", 300, || (sandbox.renew(["sync"]).code == 2).then_some(()));
         if first.git_wins {
             assert_loaded(&sandbox, 1, MINE);
         } else {

@@ -19,6 +19,7 @@ fn a_container_that_somebody_has_added_stays() {
     sandbox.commit(&[("compose.yaml", &THREE.replace(DB, ""))], "No db");
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["cache", "debug", "web"]);
+    assert!(!sandbox.ids().contains_key("db"));
     sandbox.renew(["accept", "app"]).expect(0);
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["cache", "debug", "web"]);
@@ -32,6 +33,7 @@ fn a_profile_that_is_off_goes_also_after_a_kill_and_stays_once_it_is_started_by_
     sandbox.kill_before_up(["sync"]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["cache", "web"]);
+    assert!(!sandbox.ids().contains_key("db"));
     sandbox.compose(["--profile", "tools", "up", "-d"]);
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["cache", "db", "web"]);
@@ -78,4 +80,5 @@ fn a_folder_that_leaves_git_is_taken_down() {
     sandbox.push_after("rm -r apps/wiki");
     sandbox.renew(["sync"]).expect(0);
     sandbox.runs(&["blog"]);
+    assert!(!sandbox.ids().contains_key("wiki"));
 }

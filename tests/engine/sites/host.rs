@@ -268,6 +268,8 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
         let output = self.sandbox.renew(["sync", "--json", name]).expect(2);
         let report = report(&output, name, "rolled_back");
         assert_eq!(report["error"]["reason"], "local_url", "{output}");
+        let says_how_to_end_it = output.to_string().contains("sites: false");
+        assert!(!says_how_to_end_it, "nobody is told to give up a check that has helped: {output}");
         text(&report, "/error/message").to_owned()
     }
 

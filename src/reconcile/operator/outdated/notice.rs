@@ -100,6 +100,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_successor_that_has_failed_here_is_offered_with_the_day_of_its_failure() {
+        let last: LastCheck =
+            serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
+                .unwrap();
+        let golden = include_str!("../../../../tests/golden/service-record-v1-left.json");
+        let mut record: crate::state::Record = serde_json::from_str(golden).unwrap();
+        let of_shop = record.quarantine.get_mut("shop").unwrap();
+        let mut failure = of_shop["web"][0].clone();
+        failure.target.image = "postgres:17.5".to_owned();
+        let day = failure.since.with_timezone(&Local).date_naive();
+        of_shop.insert("db".to_owned(), vec![failure]);
+        let dir = tempfile::tempdir().unwrap();
+        let state = StateDir::at(&dir.path().join("state"));
+        state.prepare().unwrap();
+        state.store(&state.lock("shop").unwrap(), &record).unwrap();
+
+        let said = message(&state, &[&last.report.images[0]]).unwrap();
+        assert!(said.contains(&format!(" (17.5 failed here on {day}). ")), "{said}");
+    }
+
+    #[test]
     fn a_successor_is_news_once_also_across_an_outage() {
         let mut last: LastCheck =
             serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
