@@ -23,6 +23,7 @@
 
 mod dropped;
 pub mod hand_built;
+mod last_record;
 mod later_additions;
 mod likeness;
 mod old_folder;
@@ -52,6 +53,8 @@ use crate::stacks::stack::{Stack, Stacks};
 use crate::state::repository::commits;
 use crate::state::{Record, ServiceRecord, Unlike};
 use crate::sys::sha256::sha256;
+use dropped::Dropped;
+use last_record::last_record;
 use likeness::{as_decrypted, describe_origin, resembles, shown_difference};
 use origin::{Origin, Unrecorded, definition_from_labels};
 
@@ -126,9 +129,48 @@ pub fn take_over(
             (record.release, record.newest_release) = (1, 1);
         }
     }
-    if is_first_record {
-        dropped::adopt(cx, service, stacks, record, &mut joins)?;
+    for stack in stacks.list.iter().filter(|_| is_first_record) {
+        for dropped in dropped::find(cx, service, stacks, stack, record)? {
+            adopt_dropped(cx, service, stacks, dropped, record, &mut joins)?;
+        }
     }
+    Ok(())
+}
+
+/// Adds compose services that the target no longer runs to the first release of a service.
+fn adopt_dropped(
+    cx: &Context<'_>,
+    service: &Service,
+    stacks: &Stacks,
+    Dropped { origin, names }: Dropped,
+    record: &mut Record,
+    joins: &mut Joins<'_>,
+) -> Result<(), Problem> {
+    let mut found = find_unrecorded(cx, &origin.stack, record, joins)?;
+    found.retain(|unrecorded| names.contains(&unrecorded.name));
+    if found.is_empty() {
+        return Ok(());
+    }
+    let project = record.projects.entry(origin.stack.project().to_owned()).or_default();
+    let takeover = StackTakeover {
+        cx,
+        service,
+        stacks,
+        unmoved: Unmoved::default(),
+        target: Origin::new(cx, origin.stack, origin.declared, &origin.commit, &found)?,
+        others: Vec::new(),
+        on_disk: None,
+    };
+    for unrecorded in &found {
+        let entry = takeover.record_of(unrecorded)?;
+        project.services.extend(entry.map(|entry| (unrecorded.name.clone(), entry)));
+    }
+    for (name, hash) in &takeover.target.declared.topology {
+        project.topology.entry(name.clone()).or_insert_with(|| hash.clone());
+    }
+    record.paths.extend(Stacks::new(vec![takeover.target.stack], stacks.env.clone()).paths());
+    record.commit = origin.commit;
+    (record.release, record.newest_release) = (1, 1);
     Ok(())
 }
 
@@ -185,30 +227,6 @@ fn is_known(record: &Record, project: &str, name: &str) -> bool {
         || record.attempt(&key).is_some()
         || record.awaits_first_start(&key)
         || record.quarantine.get(project).is_some_and(|all| all.contains_key(name))
-}
-
-/// Finds an earlier record of the same containers: from before the compose service left git, or
-/// from another service, present or former.
-fn last_record(
-    cx: &Context<'_>,
-    own_service: &str,
-    project: &str,
-    unrecorded: &Unrecorded,
-) -> Option<ServiceRecord> {
-    for name in &cx.state.recorded() {
-        let Ok(record) = cx.state.record(name) else { continue };
-        for projects in [&record.projects, &record.left] {
-            if let Some(past) = projects.get(project)
-                && let Some(known) = past.services.get(&unrecorded.name)
-                && unrecorded.containers.iter().all(|c| known.containers.contains(&c.id.0))
-            {
-                // The env file of another service says nothing about this one.
-                let env_sha256 = known.env_sha256.clone().filter(|_| name == own_service);
-                return Some(ServiceRecord { env_sha256, may_go: false, ..known.clone() });
-            }
-        }
-    }
-    None
 }
 
 /// The candidate origins for the unrecorded containers of one stack.

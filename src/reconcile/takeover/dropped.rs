@@ -1,5 +1,5 @@
-//! Adopts the compose services that git has dropped between the commit from which a stack was started
-//! and the target. Changes no container.
+//! Finds the compose services that git has dropped between the commit from which a stack was started
+//! and the target, for the takeover to adopt. Changes nothing.
 //!
 //! renew removes only what it has deployed or adopted. Suppose that the checked-out commit declares
 //! `admin`, and a pushed one does not. `admin` then becomes part of the first release, so that its
@@ -10,84 +10,53 @@ use std::collections::BTreeSet;
 
 use super::old_folder::StartedFrom;
 use super::origin::Origin;
-use super::{StackTakeover, find_unrecorded};
 use crate::config::Service;
-use crate::decide::plan::ServiceKey;
 use crate::docker::engine::Container;
 use crate::git::Commit;
 use crate::problem::{Problem, Trouble};
 use crate::reconcile::context::Context;
-use crate::reconcile::observe::sharing::Joins;
 use crate::stacks::source::target::may_deploy;
-use crate::stacks::source::unmoved::Unmoved;
 use crate::stacks::stack::{Stack, Stacks};
 use crate::state::Record;
 use crate::state::repository::commits;
 
-/// Adds those compose services to the first `record` of a service.
+/// A stack at an earlier commit, with those of its compose services that the target does not run.
+pub struct Dropped {
+    /// The stack at that commit. No container has been compared with it.
+    pub origin: Origin,
+    /// The names of the compose services.
+    pub names: BTreeSet<String>,
+}
+
+/// Finds the dropped compose services of a `stack` that have containers.
 ///
 /// # Errors
 /// Fails if the engine or git does not answer, or renew is asked to stop.
-pub fn adopt(
+pub fn find(
     cx: &Context<'_>,
     service: &Service,
     stacks: &Stacks,
-    record: &mut Record,
-    joins: &mut Joins<'_>,
-) -> Result<(), Problem> {
-    for stack in &stacks.list {
-        let mut tried = BTreeSet::from([cx.target.id.clone()]);
-        let mut undeclared = cx.clients.engine()?.containers(stack.project())?;
-        undeclared.retain(|container| !stacks.declares_in(&container.key()));
-        let mut candidates = Vec::new();
-        for container in &undeclared {
-            let commit = checked_out_for(cx, record, container)?;
-            candidates.extend(commit.map(|commit| Candidate { key: container.key(), commit }));
+    stack: &Stack,
+    record: &Record,
+) -> Result<Vec<Dropped>, Problem> {
+    let mut all: Vec<Dropped> = Vec::new();
+    for container in cx.clients.engine()?.containers(stack.project())? {
+        if stacks.declares_in(&container.key()) {
+            continue;
         }
-        for Candidate { commit, .. } in &candidates {
-            if !tried.insert(commit.id.clone()) {
-                continue;
-            }
-            let Some(older) = stack_at(cx, service, stacks, stack, commit)? else { continue };
-            let mut found = find_unrecorded(cx, &older.stack, record, joins)?;
-            found.retain(|unrecorded| {
-                let key = ServiceKey::new(older.stack.project(), &unrecorded.name);
-                candidates.iter().any(|it| it.key == key && it.commit.id == commit.id)
-            });
-            if found.is_empty() {
-                continue;
-            }
-            let takeover = StackTakeover {
-                cx,
-                service,
-                stacks,
-                unmoved: Unmoved::default(),
-                target: Origin::new(cx, older.stack, older.declared, &commit.id, &found)?,
-                others: Vec::new(),
-                on_disk: None,
-            };
-            let project = record.projects.entry(stack.project().to_owned()).or_default();
-            for unrecorded in &found {
-                let entry = takeover.record_of(unrecorded)?;
-                project.services.extend(entry.map(|entry| (unrecorded.name.clone(), entry)));
-            }
-            for (name, hash) in &takeover.target.declared.topology {
-                project.topology.entry(name.clone()).or_insert_with(|| hash.clone());
-            }
-            record
-                .paths
-                .extend(Stacks::new(vec![takeover.target.stack], stacks.env.clone()).paths());
-            record.commit.clone_from(&commit.id);
-            (record.release, record.newest_release) = (1, 1);
+        let commit = checked_out_for(cx, record, &container)?;
+        let Some(commit) = commit.filter(|it| it.id != cx.target.id) else { continue };
+        if let Some(known) = all.iter_mut().find(|it| it.origin.commit == commit.id) {
+            known.names.insert(container.compose_service);
+        } else if let Some(origin) = stack_at(cx, service, stacks, stack, &commit)? {
+            all.push(Dropped { origin, names: BTreeSet::from([container.compose_service]) });
         }
     }
-    Ok(())
-}
-
-/// A compose service that the target does not run, with the commit that may declare it.
-struct Candidate {
-    key: ServiceKey,
-    commit: Commit,
+    for Dropped { origin, names } in &mut all {
+        names.retain(|name| origin.declared.services.contains_key(name));
+    }
+    all.retain(|it| it.origin.stack.project() == stack.project() && !it.names.is_empty());
+    Ok(all)
 }
 
 /// The commit that was checked out where a container was started, if that is known.
