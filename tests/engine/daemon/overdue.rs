@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use renew::state::StateDir;
-
 use crate::support::Sandbox;
 
 #[test]
@@ -13,7 +11,8 @@ fn a_service_that_is_skipped_for_too_long_fails_the_sync_and_shows_in_the_status
     let stack = "services: {web: {image: 'IMAGES/web:1', network_mode: none}}\n";
     sandbox.commit(&[("compose.yaml", stack)], "One");
     sandbox.plan_then_sync(0);
-    let lock = StateDir::at(&sandbox.state()).lock("app").expect("the lock");
+    let lock = fs::File::open(sandbox.state().join("locks/app")).expect("the file of the lock");
+    lock.lock().expect("the lock");
     let skipped = sandbox.renew(["sync", "--json"]).expect(0);
     assert_eq!(skipped.json()["services"][0]["result"], "skipped", "{skipped}");
     let status = sandbox.renew(["status"]).expect(0);

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use renew::decide::debounce::QUIET;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -128,7 +127,8 @@ fn a_removal_that_ends_during_the_inspection_of_its_exit_wakes_one_run() {
     // `renew status` would inspect the container too, and so upset the count.
     sandbox.docker(["kill", &id]);
     listening.daemon.wait_for_log("begins (engine)");
-    std::thread::sleep(5 * QUIET);
+    // Five times the quiet that the daemon awaits after an event.
+    std::thread::sleep(std::time::Duration::from_secs(2));
     let (runs, log) = listening.finish();
     assert!(!sandbox.ids().contains_key("web"), "{log}");
     assert_eq!(runs, 1, "{log}");

@@ -138,11 +138,12 @@ fn no_proxy_or_certificate_setting_stops_healing() {
 fn private_server() -> (String, Arc<Mutex<BTreeSet<String>>>) {
     let certificate = include_bytes!("../../support/tls/server.der").to_vec();
     let key = PrivatePkcs8KeyDer::from(&include_bytes!("../../support/tls/server.key.der")[..]);
-    let config = ServerConfig::builder_with_provider(Arc::new(renew::sys::crypto::provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|config| {
-            config.with_no_client_auth().with_single_cert(vec![certificate.into()], key.into())
-        });
+    let config =
+        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(|config| {
+                config.with_no_client_auth().with_single_cert(vec![certificate.into()], key.into())
+            });
     let config = Arc::new(config.expect("a certificate"));
     let listener = TcpListener::bind("127.0.0.2:0").expect("a port");
     let url = format!("https://{}", listener.local_addr().expect("an address"));

@@ -6,15 +6,12 @@ use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
-use renew::control::http::{self, ServerResponse};
-use renew::push::host::keys::HostKeys;
-use renew::push::invitation::InvitationCode;
-use renew::push::pki::authority::PrivateKey;
-use renew::push::pki::encoding::{CertificateBytes, from_pem};
-use renew::push::pki::tls::{self, ExpectedHost, ServerKeys};
-use renew::push::sender::link::HostLink;
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
 
+use super::peer::{self, Code, Enrolment};
 use super::{refusal, running, shell};
 use crate::fixtures::clock;
 use crate::support::{Output, Running, Sandbox, run, text, wait_for};
@@ -28,10 +25,6 @@ fn unenrolled() -> Option<(Sandbox, Running)> {
     sandbox.as_operator("fleet init").expect(0);
     let daemon = sandbox.start_listener(&[]);
     Some((sandbox, daemon))
-}
-
-fn pinned(sandbox: &Sandbox, code: &InvitationCode) -> HostLink {
-    HostLink::open(&sandbox.push_address(), ExpectedHost::Pinned(code.pin), None).expect("TLS")
 }
 
 /// The findings of `renew doctor --json` under one name.
@@ -56,14 +49,10 @@ fn an_invitation_works_once_and_only_if_unexpired_and_intact() {
     assert_eq!(host_findings(&sandbox, &[]), ["not_enrolled"]);
     sandbox.enrol_with(&sandbox.invite(&[], &clock("-16m"))).fails_with(REFUSED);
 
-    let code = InvitationCode::parse(&sandbox.invite(&[], &[])).expect("a code");
-    sandbox
-        .enrol_with(&InvitationCode { pin: [7; 32], ..code }.reveal())
-        .fails_with("lacks the key");
+    let code = Code::parse(&sandbox.invite(&[], &[]));
+    sandbox.enrol_with(&Code { pin: [7; 32], ..code }.reveal()).fails_with("lacks the key");
     for guess in 0..5 {
-        sandbox
-            .enrol_with(&InvitationCode { secret: [guess; 16], ..code }.reveal())
-            .fails_with(REFUSED);
+        sandbox.enrol_with(&Code { secret: [guess; 16], ..code }.reveal()).fails_with(REFUSED);
     }
     sandbox.enrol_with(&code.reveal()).fails_with("has no invitation");
 
@@ -90,44 +79,32 @@ fn an_invitation_works_once_and_only_if_unexpired_and_intact() {
 #[test]
 fn a_proof_is_bound_to_its_connection_and_consumes_the_invitation_at_once() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
-    let code = InvitationCode::parse(&sandbox.invite(&[], &[])).expect("a code");
+    let code = Code::parse(&sandbox.invite(&[], &[]));
     let ca_cert = fs::read_to_string(sandbox.fleet_of("ann").join("ca.crt")).expect("a file");
-    let authority: CertificateBytes = from_pem(&ca_cert).expect("a certificate");
-    let mut link = pinned(&sandbox, &code);
-    let proofs = code.proofs(link.tls(), &authority, "web1").expect("proofs");
-    let request = json!({ "name": "web1", "ca_cert": ca_cert, "proof": proofs.operator.encode() });
+    let mut link = Enrolment::open(&sandbox.push_address());
+    let [of_operator, of_host] = link.proofs(code, &ca_cert, "web1");
+    let request = json!({ "name": "web1", "ca_cert": ca_cert, "proof": of_operator });
 
     let replayed = sandbox.curl_listener("/v1/enrol", &["-k", "-d", &request.to_string()]);
     assert_eq!(refusal(replayed), "403 invitation_refused");
     let skipped = sandbox.curl_listener("/v1/certificate", &["-k", "-d", "{}"]);
     assert_eq!(refusal(skipped), "403 certificate_required");
 
-    let answer = link.post_json("/v1/enrol", "", &request).expect("an answer");
-    assert!(proofs.host.matches(text(&answer.document, "/proof")));
+    let (_, answer) = link.post("/v1/enrol", &request);
+    assert_eq!(answer["proof"], of_host, "{answer}");
     assert!(!sandbox.state().join("pki/invitation.json").exists(), "consumed before the answer");
-    let foreign = link.post_json("/v1/certificate", "", &json!({ "certificate": ca_cert }));
-    assert_eq!(foreign.expect("an answer").status, 400);
+    assert_eq!(link.post("/v1/certificate", &json!({ "certificate": ca_cert })).0, 400);
     assert!(!sandbox.state().join("pki/host.pem").exists());
 }
 
 /// Enrols through a server with `key`, which reflects the operator's proof. Returns what it read.
-fn intercept(sandbox: &Sandbox, code: &str, key: &PrivateKey) -> (Output, Option<Value>) {
+fn intercept(sandbox: &Sandbox, code: &str, key: KeyPair) -> (Output, Option<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let line = format!(
         "fleet add web1 --address {} --invitation {code}",
         listener.local_addr().expect("a port")
     );
-    let keys = ServerKeys {
-        enrolled: key.certified(&key.self_signed().expect("a certificate")),
-        invited: None,
-    };
-    let server = std::thread::spawn(move || {
-        let tls = tls::server(keys, None, chrono::Utc::now()).expect("TLS");
-        let mut stream = rustls::StreamOwned::new(tls, listener.accept().expect("a caller").0);
-        let body = http::read_head(&mut stream).ok()?.whole_body(&mut stream, 4096).ok()?;
-        let request: Value = serde_json::from_slice(&body).ok()?;
-        ServerResponse::json(200, &request).send(&mut stream).ok().map(|()| request)
-    });
+    let server = std::thread::spawn(move || peer::reflect(&listener, &key));
     (sandbox.as_operator(&line).expect(1), server.join().expect("the server"))
 }
 
@@ -135,16 +112,19 @@ fn intercept(sandbox: &Sandbox, code: &str, key: &PrivateKey) -> (Output, Option
 fn a_machine_in_the_middle_is_refused_even_with_the_key_of_the_host() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     let code = sandbox.invite(&[], &[]);
-    let (output, read) = intercept(&sandbox, &code, &PrivateKey::generate().expect("a key"));
+    let (output, read) = intercept(&sandbox, &code, KeyPair::generate().expect("a key"));
     output.fails_with("lacks the key");
     assert_eq!(read, None);
 
-    let pending = HostKeys::at(&sandbox.state()).invitation().expect("a file").expect("one");
-    let (stolen, parsed) = pending.open().expect("a key");
-    let (output, read) = intercept(&sandbox, &code, &stolen);
+    let pending = fs::read(sandbox.state().join("pki/invitation.json")).expect("an invitation");
+    let pending: Value = serde_json::from_slice(&pending).expect("JSON");
+    let stolen = PrivatePkcs8KeyDer::from_pem_slice(text(&pending, "/key").as_bytes());
+    let stolen =
+        KeyPair::from_pkcs8_der_and_sign_algo(&stolen.expect("PEM"), &PKCS_ECDSA_P256_SHA256);
+    let (output, read) = intercept(&sandbox, &code, stolen.expect("a key"));
     output.fails_with("did not prove");
-    let relayed = pinned(&sandbox, &parsed).post_json("/v1/enrol", "", &read.expect("a request"));
-    assert_eq!(relayed.expect("an answer").status, 403);
+    let mut link = Enrolment::open(&sandbox.push_address());
+    assert_eq!(link.post("/v1/enrol", &read.expect("a request")).0, 403);
     sandbox.enrol_with(&code).expect(0);
 }
 

@@ -8,7 +8,7 @@ use std::{fs, thread};
 
 use serde_json::json;
 
-use super::{events, refusal, restart, running, shell, stack};
+use super::{events, peer, refusal, restart, running, shell, stack};
 use crate::support::{Running, Sandbox, run, text, wait_for};
 
 #[test]
@@ -73,9 +73,8 @@ fn measure(daemon: &Running, name: &str) -> u64 {
 
 /// Sends a real `ClientHello` with one byte changed, or a handshake message without an end.
 fn send_bad_handshake(address: &str, round: usize) -> std::io::Result<()> {
-    use renew::push::pki::tls::{ExpectedHost, client};
     let mut bytes = Vec::new();
-    client(ExpectedHost::Pinned([0; 32]), None).expect("TLS").write_tls(&mut bytes)?;
+    peer::client().write_tls(&mut bytes)?;
     let at = round % bytes.len();
     bytes[at] ^= 1 << (round % 7);
     if round.is_multiple_of(5) {

@@ -7,6 +7,7 @@ mod leases;
 mod listener;
 mod namespaces;
 mod packs;
+mod peer;
 mod remedies;
 mod several;
 mod ticks;

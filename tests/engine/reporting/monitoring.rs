@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::{SocketAddrV4, TcpStream};
 use std::process::Command;
 
-use renew::sys::http::escape;
 use serde_json::{Value, json};
 
 use crate::support::http::{ask, sample};
@@ -51,8 +50,8 @@ fn prometheus(sandbox: &Sandbox, target: SocketAddrV4) -> (Running, SocketAddrV4
 }
 
 fn query(prometheus: SocketAddrV4, expression: &str) -> Vec<Value> {
-    let answer =
-        ask(prometheus, &format!("GET /api/v1/query?query={}", escape(expression)), "", "");
+    let escaped: String = expression.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let answer = ask(prometheus, &format!("GET /api/v1/query?query={escaped}"), "", "");
     answer.json()["data"]["result"].as_array().unwrap_or_else(|| panic!("{answer:?}")).clone()
 }
 

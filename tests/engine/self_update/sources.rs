@@ -96,7 +96,7 @@ fn a_download_that_stalls_does_not_hold_up_a_stop() {
     let update = site.start_renew(["self-update"]);
     wait_for("the request for the binary", 300, || (server.asked().len() == 2).then_some(()));
     update.terminate();
-    update.finish().fails_with(&renew::problem::Problem::interrupted().message);
+    update.finish().fails_with("stopped on request before the end");
 }
 
 #[test]
