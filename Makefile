@@ -4,16 +4,6 @@
 PREFIX ?= /usr/local
 RELEASED ?= target/released
 
-# Older names: STORIES for TESTS, and NIGHTS and NIGHT for SEEDS and SEED of the random rollbacks.
-# Other tests read SEEDS and SEED too, so the last two select only the random rollbacks by default.
-TESTS ?= $(or $(STORIES),$(if $(NIGHTS)$(NIGHT),rollback::random::))
-ifdef NIGHTS
-thorough: export SEEDS = $(NIGHTS)
-endif
-ifdef NIGHT
-thorough chaos: export SEED = $(NIGHT)
-endif
-
 # The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
 DEADLINE ?= $(if $(SEEDS)$(STACKS)$(TRIALS)$(REPO_MB),86400,1200)
 # The tests often wait, so four run on each core, and at most eight at a time. Fewer of `test-rest` do: their health

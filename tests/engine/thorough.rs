@@ -231,7 +231,6 @@ mod reporting {
     pub mod history;
     mod live_page;
     pub mod monitoring;
-    mod night_watch;
     pub mod output;
     mod phone;
     #[allow(dead_code, reason = "the other suite uses the rest")]
@@ -241,6 +240,7 @@ mod reporting {
     pub mod status;
     pub mod status_page;
     mod titles;
+    mod unattended;
     pub mod unchanged_runs;
 }
 mod rollback {

@@ -1,6 +1,6 @@
 //! A stack costs the same on a large host as on a small one. That is counted, and not timed.
 //!
-//! Each story is played with 4 and with 16 stacks. `RENEW=PATH` tries another binary, and
+//! Each case runs with 4 and with 16 stacks. `RENEW=PATH` tries another binary, and
 //! `--nocapture` prints the counts.
 
 use std::fs;
@@ -18,7 +18,7 @@ const GROWTH_LIMIT: f64 = 1.5;
 const READS_LIMIT: f64 = 5.0;
 
 #[derive(Debug, Clone, Copy)]
-enum Story {
+enum Case {
     FirstStart(Checkout),
     Takeover(Checkout),
     /// New stacks arrive, while the one stack of the host stays behind git.
@@ -43,44 +43,44 @@ enum Laggard {
     AwaitsApproval,
 }
 
-/// A test under the daemon and one under `sync` for each story.
-macro_rules! stories {
-    ($($name:ident: $story:expr,)*) => {$(
+/// A test under the daemon and one under `sync` for each case.
+macro_rules! cases {
+    ($($name:ident: $case:expr,)*) => {$(
         mod $name {
             use super::*;
 
             #[test]
             fn under_the_daemon() {
-                assert_no_growth($story, Runner::Daemon);
+                assert_no_growth($case, Runner::Daemon);
             }
 
             #[test]
             fn under_sync() {
-                assert_no_growth($story, Runner::Sync);
+                assert_no_growth($case, Runner::Sync);
             }
         }
     )*};
 }
 
-stories! {
-    a_first_start: Story::FirstStart(Checkout::Current),
-    a_first_start_behind_the_remote: Story::FirstStart(Checkout::Behind),
-    a_first_start_with_an_edit: Story::FirstStart(Checkout::Edited),
-    a_takeover: Story::Takeover(Checkout::Current),
-    a_takeover_behind_the_remote: Story::Takeover(Checkout::Behind),
-    a_takeover_with_an_edit: Story::Takeover(Checkout::Edited),
-    new_stacks_beside_a_rollback: Story::Arrival(Laggard::RolledBack),
-    new_stacks_beside_a_wait_for_approval: Story::Arrival(Laggard::AwaitsApproval),
-    a_bump_of_all: Story::BumpOfAll,
-    a_bump_of_all_and_their_proxy: Story::BumpBehindProxy,
-    a_crash_of_all: Story::CrashOfAll,
+cases! {
+    a_first_start: Case::FirstStart(Checkout::Current),
+    a_first_start_behind_the_remote: Case::FirstStart(Checkout::Behind),
+    a_first_start_with_an_edit: Case::FirstStart(Checkout::Edited),
+    a_takeover: Case::Takeover(Checkout::Current),
+    a_takeover_behind_the_remote: Case::Takeover(Checkout::Behind),
+    a_takeover_with_an_edit: Case::Takeover(Checkout::Edited),
+    new_stacks_beside_a_rollback: Case::Arrival(Laggard::RolledBack),
+    new_stacks_beside_a_wait_for_approval: Case::Arrival(Laggard::AwaitsApproval),
+    a_bump_of_all: Case::BumpOfAll,
+    a_bump_of_all_and_their_proxy: Case::BumpBehindProxy,
+    a_crash_of_all: Case::CrashOfAll,
 }
 
-fn assert_no_growth(story: Story, runner: Runner) {
-    let [Some(small), Some(large)] = SIZES.map(|n_stacks| play(story, runner, n_stacks)) else {
+fn assert_no_growth(case: Case, runner: Runner) {
+    let [Some(small), Some(large)] = SIZES.map(|n_stacks| count(case, runner, n_stacks)) else {
         return;
     };
-    let both = format!("{story:?}, {runner:?}\n{small}\n{large}");
+    let both = format!("{case:?}, {runner:?}\n{small}\n{large}");
     eprintln!("{both}");
     for ((what, small), (_, large)) in small.per_stack().into_iter().zip(large.per_stack()) {
         assert!(small > 0.0 && large <= small * GROWTH_LIMIT, "{what} grow: {both}");
@@ -90,24 +90,24 @@ fn assert_no_growth(story: Story, runner: Runner) {
     }
 }
 
-fn play(story: Story, runner: Runner, n_stacks: usize) -> Option<Counts> {
+fn count(case: Case, runner: Runner, n_stacks: usize) -> Option<Counts> {
     let all = 0..n_stacks;
-    match story {
-        Story::FirstStart(checkout) => {
+    match case {
+        Case::FirstStart(checkout) => {
             let sandbox = host_with(n_stacks)?;
             Some(first_round(&sandbox, checkout, runner, n_stacks))
         }
-        Story::Takeover(checkout) => {
+        Case::Takeover(checkout) => {
             let sandbox = host_with(n_stacks)?;
             for index in all {
                 sandbox.compose_with_plugins(&format!("-f s{index}/compose.yaml up -d"), &[]);
             }
             Some(first_round(&sandbox, checkout, runner, n_stacks))
         }
-        Story::Arrival(laggard) => arrival(laggard, runner, n_stacks),
-        Story::BumpOfAll => change_of_all(&web(2), is_bumped, runner, n_stacks),
-        Story::BumpBehindProxy => bump_behind_proxy(runner, n_stacks),
-        Story::CrashOfAll => change_of_all(&crashing(), is_rolled_back, runner, n_stacks),
+        Case::Arrival(laggard) => arrival(laggard, runner, n_stacks),
+        Case::BumpOfAll => change_of_all(&web(2), is_bumped, runner, n_stacks),
+        Case::BumpBehindProxy => bump_behind_proxy(runner, n_stacks),
+        Case::CrashOfAll => change_of_all(&crashing(), is_rolled_back, runner, n_stacks),
     }
 }
 
@@ -129,7 +129,7 @@ fn arrival(laggard: Laggard, runner: Runner, n_stacks: usize) -> Option<Counts> 
     let sandbox = host_with(1)?;
     let (version, lags): (_, fn(&Value) -> bool) = match laggard {
         Laggard::RolledBack => (crashing(), is_rolled_back),
-        Laggard::AwaitsApproval => (web(2), |history| history["last"]["result"] == "deferred"),
+        Laggard::AwaitsApproval => (web(2), |hicase| hicase["last"]["result"] == "deferred"),
     };
     if let Laggard::AwaitsApproval = laggard {
         sandbox.compose_with_plugins("-f s0/compose.yaml up -d", &[]);
@@ -213,20 +213,20 @@ fn push(sandbox: &Sandbox, stacks: std::ops::Range<usize>, web: &Value) {
     sandbox.commit(&Vec::from_iter(files.iter().map(|(path, text)| (&**path, &**text))), "Stacks");
 }
 
-fn exists(_history: &Value) -> bool {
+fn exists(_hicase: &Value) -> bool {
     true
 }
 
 /// The first change has started the stack.
-fn is_bumped(history: &Value) -> bool {
-    n_entries(history, "changed") == 2
+fn is_bumped(hicase: &Value) -> bool {
+    n_entries(hicase, "changed") == 2
 }
 
-fn is_rolled_back(history: &Value) -> bool {
-    n_entries(history, "rolled_back") == 1
+fn is_rolled_back(hicase: &Value) -> bool {
+    n_entries(hicase, "rolled_back") == 1
 }
 
-fn n_entries(history: &Value, result: &str) -> usize {
-    let entries = history["entries"].as_array().expect("entries");
+fn n_entries(hicase: &Value, result: &str) -> usize {
+    let entries = hicase["entries"].as_array().expect("entries");
     entries.iter().filter(|entry| entry["result"] == result).count()
 }
