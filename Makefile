@@ -1,5 +1,5 @@
 # Shortcuts for cargo and scripts/. `make help` prints each `###` heading, and the `##` lines above each target.
-.PHONY: build build-tests test test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak upgrades released-state unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
+.PHONY: build build-tests build-engine-tests test test-api test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak upgrades released-state unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
 .DEFAULT_GOAL := build
 PREFIX ?= /usr/local
 RELEASED ?= target/released
@@ -12,9 +12,13 @@ THREADS_ON_1_CORES = 4
 test-rest: THREADS_ON_1_CORES = 3
 test-rest: THREADS_ON_2_CORES = 5
 THREADS ?= $(or $(THREADS_ON_$(shell nproc)_CORES),8)
+# Every command takes the whole workspace: with fewer packages cargo could choose other features, and build again.
+CARGO_TEST = cargo test --workspace $(CARGO_FLAGS)
+runner = --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/$1']"
 SUPERVISED = RUST_TEST_THREADS=$(THREADS) DEADLINE=$(DEADLINE) scripts/tally \
-	cargo test --config "target.'cfg(all())'.runner=['$(CURDIR)/scripts/supervise-tests']" --no-fail-fast $(CARGO_FLAGS)
-MAIN_FEATURES = $(shell awk '/^[a-z]/ { print $$1 }' tests/engine/main_features.txt)
+	$(CARGO_TEST) $(call runner,supervise-tests) --no-fail-fast
+# The engine tests of one tier of tests/engine/tiers.txt, without a deadline. Filters follow.
+tier = RENEW_TIERS=$1 $(CARGO_TEST) $(call runner,in-tiers) --test engine --
 
 ### Every day
 
@@ -40,11 +44,11 @@ test:
 
 ## Runs `clippy` and checks the format.
 lint: clippy
-	cargo fmt --check
+	cargo fmt --all --check
 
 ## Writes the reference pages and the schemas from the tables in the source.
 docs:
-	WRITE_DOCS=1 cargo test $(CARGO_FLAGS) --test repo -- --exact reference::the_generated_pages_are_current
+	WRITE_DOCS=1 $(CARGO_TEST) --test repo -- --exact reference::the_generated_pages_are_current
 
 ## Installs the built program with its units, man page and completions.
 ## It takes PREFIX and DESTDIR, and switches nothing on.
@@ -60,26 +64,30 @@ help:
 
 ### More checks
 
-## Tests each main feature on a real engine: tests/engine/main_features.txt.
-test-features:
-	@SHARD= $(SUPERVISED) --test engine -- --exact $(MAIN_FEATURES)
+## Tests each main feature on a real engine. tests/engine/tiers.txt lists them.
+test-features: build-engine-tests
+	@SHARD= RENEW_TIERS=features $(SUPERVISED) --test engine
 
 ## Runs the other engine tests that every change must pass, as root: half an hour or more.
 ## SHARD=2/4 runs a quarter.
-test-rest: setup-rest
-	@RENEW_ENGINE_TIER=required $(SUPERVISED) --test engine -- --exact $(addprefix --skip ,$(MAIN_FEATURES))
+test-rest: setup-rest build-engine-tests $(if $(filter-out 1/%,$(SHARD)),,test-api)
+	@RENEW_ENGINE_TIER=required RENEW_TIERS=rest $(SUPERVISED) --test engine
+
+## Tests the library's clients on a real engine and registry. It is part of `test-rest`.
+test-api: setup-test
+	@SHARD= RENEW_ENGINE_TIER=required $(SUPERVISED) --test api
 
 ## Runs the remaining tests, of failures and rare cases: about an hour.
 ## TESTS="heal:: git::" selects some, and SHARD=2/4 a quarter.
-thorough: setup $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
-	RENEW_ENGINE_TIER=required $(SUPERVISED) --test thorough -- $(TESTS)
+thorough: setup build-engine-tests $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
+	RENEW_ENGINE_TIER=required RENEW_TIERS=thorough $(SUPERVISED) --test engine -- $(TESTS)
 
 ## Runs what `test`, `test-rest` and `thorough` have of one folder, as root:
 ## FOLDER=git selects src/git, tests/local/git and tests/engine/git.
 test-folder: export RENEW_FOLDER = $(subst /,::,$(patsubst src/%,%,$(patsubst tests/local/%,%,$(FOLDER_PATH:tests/engine/%=%))))
 test-folder: FOLDER_PATH = $(or $(FOLDER:%/=%),$(error name a folder, as in FOLDER=git))
-test-folder: setup
-	RENEW_ENGINE_TIER=required $(SUPERVISED) --lib --test local --test engine --test thorough
+test-folder: setup build-engine-tests
+	RENEW_ENGINE_TIER=required RENEW_TIERS='features rest thorough' $(SUPERVISED) --lib --test local --test engine
 
 ## Runs `test-features` and `test-rest` on the newest engine of `matrix`, as root,
 ## with the containerd store and the compose of the image.
@@ -90,15 +98,15 @@ current: $(if $(TESTS),setup,setup-rest)
 
 ## Upgrades from each released commit, as root. It builds their binaries, unless the
 ## folder RELEASED=DIR has them. COMMITS="c98cb1a3 1e453159" selects some.
-upgrades: setup
+upgrades: setup build-engine-tests
 	scripts/released $(RELEASED)
-	RENEW_ENGINE_TIER=required RELEASED=$(RELEASED) COMMITS='$(COMMITS)' cargo test $(CARGO_FLAGS) --test released -- --skip recording::
+	RENEW_ENGINE_TIER=required RELEASED=$(RELEASED) COMMITS='$(COMMITS)' $(call tier,released) --skip recording::
 
 ## Runs clippy on the program and on all tests.
 # --all-targets leaves out the suites with `test = false`.
 clippy:
-	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
-	cargo clippy $(CARGO_FLAGS) --test '*' -- -D warnings
+	cargo clippy --workspace $(CARGO_FLAGS) --all-targets -- -D warnings
+	cargo clippy --workspace $(CARGO_FLAGS) --test '*' -- -D warnings
 
 ## Checks the licences, sources and known holes of the crates, with cargo-deny.
 deny:
@@ -108,15 +116,15 @@ deny:
 
 ## Tests every pair of states, changes and events. SEED=2 draws other cells,
 ## CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
-crossings: setup-test
-	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' cargo test $(CARGO_FLAGS) --test engine -- crossings:: --skip histories:: --nocapture
+crossings: setup-test build-engine-tests
+	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' $(call tier,rest) crossings:: --skip histories:: --nocapture
 
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
 ## with a busy customer, OF=configs a program that rewrites its config,
 ## OF=sites wrong routes, and OF=reporting hangs.
-histories: setup-rest
-	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) cargo test $(CARGO_FLAGS) --test engine -- $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
+histories: setup-rest build-engine-tests
+	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,rest) $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
 ## Runs a hundred thousand ticks of the daemon. It is part of `thorough`.
 endless:
@@ -125,26 +133,26 @@ endless:
 ## Runs `leases`, a hundred random rollbacks and the kill matrix: several hours.
 ## POINT=change:engine:3:before:all runs one point.
 ## RESUME=FILE records progress in FILE and resumes from it.
-chaos: setup $(if $(POINT)$(RESUME),,leases)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required cargo test $(CARGO_FLAGS) --test thorough -- self_update::kills --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 cargo test $(CARGO_FLAGS) --test thorough -- rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 cargo test $(CARGO_FLAGS) --test thorough -- faults::killed_in_remedy:: container::own_kills:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
-	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) cargo test $(CARGO_FLAGS) --test chaos -- --nocapture
+chaos: setup build-engine-tests $(if $(POINT)$(RESUME),,leases)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required $(call tier,thorough) self_update::kills --nocapture)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 $(call tier,thorough) rollback::random::random_ --nocapture)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 $(call tier,thorough) faults::killed_in_remedy:: container::own_kills:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
+	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) $(call tier,chaos) --nocapture
 
 ## Kills the holder of a lease slot a hundred times: between its requests to etcd,
 ## then in a change on three hosts.
-leases: setup-rest
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test thorough -- fleet::lease::no_slot
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) cargo test $(CARGO_FLAGS) --test engine -- fleet::lease_rollout::
+leases: setup-rest build-engine-tests
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,thorough) fleet::lease::no_slot
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,'features rest') fleet::lease_rollout::
 
 ## Checks for 20 minutes that a busy daemon does not grow. MINUTES=2 is shorter.
-soak: setup-rest
-	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) cargo test $(CARGO_FLAGS) --test soak -- --nocapture
+soak: setup-rest build-engine-tests
+	RENEW_ENGINE_TIER=required MINUTES=$(MINUTES) $(call tier,soak) --nocapture
 
 ## Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer,
 ## SEED=7 tries other inputs, and PARSER=manifest selects a parser.
 fuzz:
-	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) cargo test $(CARGO_FLAGS) --lib \
+	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) $(CARGO_TEST) --lib \
 		-- --exact fuzz::runner::parsers_accept_or_reject_any_input --nocapture
 
 ## Runs the engine tests on several engines and compose plugins, as root:
@@ -170,10 +178,10 @@ package:
 
 ## Lets each commit of tests/golden/released/commits.txt write its state beside that
 ## file, unless it is there, as root. It takes RELEASED as `upgrades` does.
-released-state: setup
+released-state: setup build-engine-tests
 	scripts/released $(RELEASED)
 	RENEW_ENGINE_TIER=required RELEASED=$(RELEASED) unshare --uts sh -c \
-		'hostname node1 && cargo test $(CARGO_FLAGS) --test released -- recording::'
+		'hostname node1 && exec env "$$@"' - $(call tier,released) recording::
 
 ## Builds the container image, as `renew` or IMAGE=NAME.
 ## BASE=NAME builds it on another image of Debian 13.
@@ -189,17 +197,22 @@ picture: picture-page
 	scripts/demo 2>&1 | scripts/picture
 
 ## Draws only the status page, in a real browser and with the host name node1.
-picture-page: setup
+picture-page: setup build-engine-tests
 	mkdir -p target/pictures
 	SCREENSHOTS=$(CURDIR)/target/pictures RENEW_ENGINE_TIER=required unshare --uts sh -c \
-		'hostname node1 && cargo test $(CARGO_FLAGS) --test thorough -- live_page::a_deployment_shows'
+		'hostname node1 && exec env "$$@"' - $(call tier,thorough) live_page::a_deployment_shows
 	cp target/pictures/mixed-1280-light.png docs/page.png
 
 ### Tools for the tests
 
 ## Compiles the tests of `test` and `test-rest`.
 build-tests:
-	cargo test --no-run $(CARGO_FLAGS) --lib --test local --test repo --test engine
+	$(CARGO_TEST) --no-run --lib --test local --test repo --test api --test engine
+
+## Compiles the engine tests, and the binary that they run unless RENEW=PATH names one.
+# One command for both, so that the binary has the features that it has in all other tests.
+build-engine-tests:
+	cargo build --workspace $(CARGO_FLAGS) $(if $(RENEW),,--bin renew) --test engine
 
 ## Installs the tools of all tests.
 setup: setup-rest

@@ -3,10 +3,12 @@
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
+use std::time::{Duration, SystemTime};
 
 use rustix::process::Signal;
 
-use crate::support::{Running, Sandbox, wait_for};
+use crate::support::binary::check_fresh;
+use crate::support::{Running, Sandbox, project, wait_for};
 use crate::{THREE, three_pushed};
 
 #[test]
@@ -176,4 +178,42 @@ fn a_panic_in_a_daemon_fails_a_test_that_kills_or_forgets_it() {
         daemon.wait_for_log("src/main.rs");
         assert!(fails_for_a_crash(|| end(daemon)));
     }
+}
+
+#[test]
+fn a_binary_is_refused_unless_it_is_as_new_as_all_its_sources() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let [binary, first, second] = ["renew", "a.rs", "b c.rs"].map(|it| folder.path().join(it));
+    let write = |path, age_s| {
+        let time = SystemTime::now() - Duration::from_secs(age_s);
+        fs::File::create(path).and_then(|file| file.set_modified(time)).expect("a file");
+    };
+    let refusal = || check_fresh(&binary).expect_err("a refusal");
+    assert!(refusal().ends_with("is not built"));
+    write(&binary, 20);
+    assert!(refusal().ends_with("are unknown"));
+
+    let [target, a, b] =
+        [&binary, &first, &second].map(|it| it.to_string_lossy().replace(' ', r"\ "));
+    fs::write(folder.path().join("renew.d"), format!("{target}: {a} {b}\n")).expect("a file");
+    write(&first, 30);
+    write(&second, 30);
+    assert_eq!(check_fresh(&binary), Ok(()));
+    write(&second, 10);
+    assert!(refusal().ends_with("b c.rs has changed"));
+    fs::remove_file(&first).expect("to remove it");
+    assert!(refusal().ends_with("a.rs has changed"));
+}
+
+#[test]
+fn the_binary_that_renew_names_has_to_exist() {
+    if !crate::support::prerequisites::are_met() {
+        return;
+    }
+    let mut tests = Command::new(std::env::current_exe().expect("these tests"));
+    tests.args(["--exact", "harness::test_containers_stop_on_sigterm"]).env("RENEW", "none/renew");
+    let said = tests.output().expect("a run of the tests");
+    let stdout = String::from_utf8_lossy(&said.stdout);
+    let words = format!("RENEW names {}/none/renew, which is no file", project().display());
+    assert!(!said.status.success() && stdout.contains(&words), "{said:?}");
 }

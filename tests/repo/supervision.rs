@@ -68,16 +68,6 @@ fn an_executable_is_run_although_its_path_looks_like_an_assignment() {
 }
 
 #[test]
-fn a_list_of_names_fails_if_one_is_no_test() {
-    let mut command = Command::new(SCRIPT);
-    command.arg(std::env::current_exe().expect("these tests")).env_remove("SHARD");
-    command.args(["--exact", "supervision::the_executable_can_be_interrupted", "renamed"]);
-    let output = command.output().expect("bash");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("no test renamed"), "{output:?}");
-    assert!(!output.status.success());
-}
-
-#[test]
 fn a_folder_selects_the_tests_whose_names_begin_with_it() {
     let passed = |folder: &str| {
         let mut command = Command::new(SCRIPT);

@@ -1,7 +1,10 @@
-//! Certificates of a private authority, made with openssl.
+//! Certificates of a private authority, made with openssl, and the ciphers of the tests' own TLS.
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
 
 use super::run;
 
@@ -17,4 +20,9 @@ pub fn certificates(dir: &Path, address: &str) {
     let mut openssl = Command::new("sh");
     openssl.args(["-ec", &script]).arg(dir);
     run(openssl).expect(0);
+}
+
+#[expect(deprecated, reason = "its successor aws-lc would be a second library in C to build")]
+pub fn ciphers() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }

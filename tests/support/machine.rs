@@ -8,7 +8,7 @@ use std::process::Command;
 use rustix::process::Signal;
 
 use super::process::Output;
-use super::{Running, Sandbox, run, wait_for};
+use super::{Running, Sandbox, binary, project, run, wait_for};
 
 /// Executes unshare(1), which holds the machine's namespaces. Its arguments name the sandbox, so
 /// that the guard recognises it. Its cgroup is the machine's root cgroup.
@@ -117,8 +117,8 @@ impl Sandbox {
         write("units/renew.service.d/test.conf", drop_in);
         let mut holder = Command::new("/bin/sh");
         holder.args(["-euc", HOLDER, "holder"]).arg(&own).arg(&self.id).arg(BOOT);
-        holder.arg(self.root()).arg(env!("CARGO_BIN_EXE_renew"));
-        holder.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/renew.service"));
+        holder.arg(self.root()).arg(binary());
+        holder.arg(project().join("packaging/renew.service"));
         // A reboot ends a pid namespace with HUP (reboot(2)), and the guard ends it with KILL.
         let holder = Running::start(holder).may_end_by(&[Signal::HUP, Signal::KILL]);
         let machine = Machine { holder };

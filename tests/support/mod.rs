@@ -2,6 +2,7 @@
 //! registry and containers, which is removed afterwards. The harness never touches a container,
 //! image, network or volume that it did not create.
 
+pub mod binary;
 mod certificates;
 mod clearing;
 mod crash;
@@ -38,7 +39,8 @@ mod wrappers;
 
 use std::time::{Duration, Instant};
 
-pub use certificates::certificates;
+pub use binary::{binary, project};
+pub use certificates::{certificates, ciphers};
 pub use endpoint::Endpoint;
 pub use engine::{label, text};
 pub use etcd::EtcdCluster;

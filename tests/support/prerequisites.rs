@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use super::needs::{self, find_program};
+use super::project;
 
 /// Where docker's own search finds the compose plugin, after the user's folder.
 const PLUGIN_DIRS: &[&str] = &[
@@ -53,7 +54,7 @@ pub fn static_busybox() -> Option<&'static Path> {
 /// The folder that `packaging/image/tools` has filled.
 pub fn fetched_tools() -> Option<PathBuf> {
     let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("target/image/tools-{arch}"));
+    let path = project().join(format!("target/image/tools-{arch}"));
     path.exists().then_some(path)
 }
 
@@ -84,11 +85,11 @@ pub fn newer_compose() -> Option<PathBuf> {
     newer
 }
 
-/// Most tests read volumes, mount, or clear up after a container. `main_features.txt` has those that
-/// are known to do none of that.
+/// Most tests read volumes, mount, or clear up after a container. Those that `tiers.txt` names without
+/// the word `root` are known to do none of that.
 fn runs_without_root() -> bool {
     let test = std::thread::current();
-    include_str!("../engine/main_features.txt").lines().any(|line| Some(line) == test.name())
+    include_str!("../engine/tiers.txt").lines().any(|line| Some(line) == test.name())
 }
 
 fn engine_answers() -> bool {

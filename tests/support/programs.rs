@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::image::{Blob, Tar};
-use super::run;
+use super::{project, run};
 
 /// The commands of busybox that the scripts use, beside those of every image.
 const APPLETS: &str = "chown cp date dd gzip httpd id ln mkdir mv rm sed seq su touch wc wget";
@@ -112,7 +112,7 @@ impl Program {
 
     /// The Traefik that `scripts/traefik` has fetched, since Debian does not package it.
     pub fn traefik() -> Option<PathBuf> {
-        Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/traefik")).filter(|it| it.is_file())
+        Some(project().join("target/traefik")).filter(|it| it.is_file())
     }
 }
 

@@ -20,7 +20,7 @@ use super::programs::Program;
 use super::registry::Registry;
 use super::turn::Turn;
 use super::wrappers::{Started, Wrappers};
-use super::{default_states, needs, prerequisites};
+use super::{binary, default_states, needs, prerequisites};
 
 /// The guard's script. It waits for the end of its input, then removes everything with the
 /// sandbox's id, unless the input was `keep`. A logged process is killed only if its command line
@@ -135,7 +135,7 @@ impl Sandbox {
         let id = format!("rt{}", &image::digest(seed.as_bytes())[7..17]);
         let sandbox = Sandbox {
             host: root.path().join(&id),
-            binary: std::env::var_os("RENEW").unwrap_or(env!("CARGO_BIN_EXE_renew").into()).into(),
+            binary: binary().to_owned(),
             wrappers: Wrappers::install(root.path()),
             registry: RefCell::new(Registry::start(&root.path().join("registry"))),
             base: image::base(&id),

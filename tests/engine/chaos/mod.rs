@@ -1,6 +1,7 @@
 //! The kill matrix: a run is killed before and after each of its effects, and at most two runs later no
-//! trace of that may remain. `main.rs` runs all points, and `faults/killed.rs` a sample.
+//! trace of that may remain. `matrix.rs` runs all points, and `faults/killed.rs` a sample.
 
+mod matrix;
 mod point;
 mod traps;
 mod world;

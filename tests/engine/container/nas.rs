@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
 
 use crate::support::prerequisites::{fetched_tools, installed_compose};
-use crate::support::{Output, Sandbox, needs, run, wait_for};
-
-const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
+use crate::support::{Output, Sandbox, binary, needs, project, run, wait_for};
 
 /// The steps that build the image as `make image` does, with the binary under test.
 const BUILD: [&str; 3] = [
@@ -71,7 +69,7 @@ impl Nas {
     }
 
     pub fn within(sandbox: Sandbox) -> Option<Nas> {
-        let base = Path::new(PROJECT).join("target/image/base.tar");
+        let base = project().join("target/image/base.tar");
         needs::has("the base of the image: make setup-rest", base.exists()).then_some(())?;
         let nas = Nas {
             name: sandbox.fill("SANDBOX-renew"),
@@ -91,8 +89,8 @@ impl Nas {
             self.types(&format!("docker tag {other}:1 $IMAGE")).expect(0);
         } else {
             for mut step in BUILD.map(|step| self.shell(step)) {
-                step.env("PROJECT", PROJECT)
-                    .env("BINARY", env!("CARGO_BIN_EXE_renew"))
+                step.env("PROJECT", project())
+                    .env("BINARY", binary())
                     .env("TOOLS", fetched_tools().unwrap_or_default())
                     .env("COMPOSE", installed_compose().unwrap_or_default());
                 run(step).expect(0);

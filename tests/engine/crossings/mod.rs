@@ -20,7 +20,7 @@ mod writers;
 
 use std::collections::BTreeSet;
 
-use crate::support::{needs, prerequisites};
+use crate::support::{needs, prerequisites, project};
 use table::{Cell, State, WITHOUT_ROW};
 
 /// The cells of `make test-rest`. They have every state, every change and every event.
@@ -85,7 +85,7 @@ fn every_reason_to_wait_has_a_row() {
     for (file, name) in
         [("decide/effective_version/why.rs", "Why"), ("reconcile/preflight/vetoes.rs", "Source")]
     {
-        let path = format!("{}/src/{file}", env!("CARGO_MANIFEST_DIR"));
+        let path = project().join("src").join(file);
         let source = std::fs::read_to_string(path).expect("the source");
         let (_, body) = source.split_once(&format!(" enum {name} {{")).expect("the enum");
         for line in body.lines().take_while(|line| *line != "}").map(str::trim) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::registries::{BASIC, Trust, address_off_loopback, answer, docker_config};
-use crate::support::{Front, Registry, Sandbox, Turn, certificates, needs, text};
+use crate::support::{Front, Registry, Sandbox, Turn, binary, certificates, needs, text};
 
 /// Deploys `web:1` from below `place`, moves the tag, and checks that renew ends with the image
 /// that `docker pull` gets.
@@ -61,7 +61,7 @@ fn on_a_host_with(mut sandbox: Sandbox, config: &Value, variables: &str) -> Sand
     sandbox.on_an_engine_after(&prelude, 48, config);
     // The disk of this engine is smaller than the default `disk_floor`.
     sandbox.amend_config(|config| config["disk_floor"] = json!("0"));
-    let (binary, wrapper) = (env!("CARGO_BIN_EXE_renew"), sandbox.root().join("renew"));
+    let (binary, wrapper) = (binary().display(), sandbox.root().join("renew"));
     let script = format!(
         "#!/bin/sh\nexec unshare --mount sh -ec '{mounts}; exec \"$@\"' sh {binary} \"$@\"\n"
     );

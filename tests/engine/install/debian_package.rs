@@ -4,9 +4,7 @@
 use serde_json::json;
 
 use crate::fixtures::shell;
-use crate::support::{Machine, Sandbox};
-
-const PROJECT: &str = env!("CARGO_MANIFEST_DIR");
+use crate::support::{Machine, Sandbox, project};
 
 /// Healthy once the file `/srv/gate/one` exists.
 const STACK: &str = "services:\n  web: {image: localhost/box, command: /busybox sleep 1h, \
@@ -91,8 +89,8 @@ pub fn commit(machine: &Machine, stack: &str) {
 #[test]
 fn the_package_installs_upgrades_downgrades_and_purges() {
     let Some(sandbox) = sandbox() else { return };
-    crate::install::release::build(PROJECT.as_ref(), &sandbox.root().join("dist"));
-    shell(&sandbox, &REPOSITORIES.replace("PROJECT", PROJECT));
+    crate::install::release::build(project(), &sandbox.root().join("dist"));
+    shell(&sandbox, &REPOSITORIES.replace("PROJECT", &project().to_string_lossy()));
     let repositories = sandbox.root().join("apt").display().to_string();
     let machine = boot(&sandbox);
     machine.script(PLAIN_HOST);

@@ -15,7 +15,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
 
-use crate::support::{Front, Output, Sandbox, Turn, run, wait_for};
+use crate::support::{Front, Output, Sandbox, Turn, ciphers, run, wait_for};
 use crate::three_running;
 
 const AUTHORITY: &str = include_str!("../../support/tls/authority.pem");
@@ -138,12 +138,11 @@ fn no_proxy_or_certificate_setting_stops_healing() {
 fn private_server() -> (String, Arc<Mutex<BTreeSet<String>>>) {
     let certificate = include_bytes!("../../support/tls/server.der").to_vec();
     let key = PrivatePkcs8KeyDer::from(&include_bytes!("../../support/tls/server.key.der")[..]);
-    let config =
-        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .and_then(|config| {
-                config.with_no_client_auth().with_single_cert(vec![certificate.into()], key.into())
-            });
+    let config = ServerConfig::builder_with_provider(ciphers())
+        .with_safe_default_protocol_versions()
+        .and_then(|config| {
+            config.with_no_client_auth().with_single_cert(vec![certificate.into()], key.into())
+        });
     let config = Arc::new(config.expect("a certificate"));
     let listener = TcpListener::bind("127.0.0.2:0").expect("a port");
     let url = format!("https://{}", listener.local_addr().expect("an address"));

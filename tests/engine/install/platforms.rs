@@ -1,14 +1,12 @@
 //! renew on real podman, rootless docker and swarm: each behaves as `renew doctor` reports.
 
-use std::path::Path;
-
 use serde_json::json;
 
 use crate::fixtures::{ONE, one_pulled, shell};
 use crate::install::debian_package;
 use crate::operator::findings::finds;
 use crate::preflight::writers::finds_the_writers_of_a_folder;
-use crate::support::{Sandbox, needs, wait_for};
+use crate::support::{Sandbox, needs, project, wait_for};
 
 const PODMAN: &str = r#"
 own=$1
@@ -89,7 +87,7 @@ fn podman_is_detected_and_works() {
 
 /// The script that starts the podman 5 of `scripts/podman`. Its files lie over those of this machine, for it alone.
 fn podman_5() -> Option<String> {
-    let usr = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/podman/usr");
+    let usr = project().join("target/podman/usr");
     let script = format!(
         "mount -t overlay overlay -o 'lowerdir={}:/usr' /usr\npodman --version | grep 'version 5'{PODMAN}",
         usr.display()

@@ -4,12 +4,12 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{Output, run};
+use crate::support::{Output, binary, project, run};
 
 /// Packages the binary under test with the scripts of `project`.
 pub fn build(project: &Path, out: &Path) {
     let mut build = Command::new(project.join("packaging/build-deb.sh"));
-    build.args(["--binary", env!("CARGO_BIN_EXE_renew"), "--out"]).arg(out);
+    build.arg("--binary").arg(binary()).arg("--out").arg(out);
     build.env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
     run(build).expect(0);
 }
@@ -84,7 +84,7 @@ fn refuses(project: &Path, script: &str, why: &str) {
 
 fn bash(dir: &Path, script: &str) -> Output {
     let mut bash = Command::new("bash");
-    bash.args(["-euxo", "pipefail", "-c", script, env!("CARGO_MANIFEST_DIR")]);
+    bash.args(["-euxo", "pipefail", "-c", script]).arg(project());
     bash.current_dir(dir).env("GIT_CONFIG_GLOBAL", "/dev/null");
     run(bash)
 }

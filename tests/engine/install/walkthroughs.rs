@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Sandbox, markdown, run, wait_for};
+use crate::support::{Sandbox, binary, markdown, project, run, wait_for};
 
 /// Keeps the machine's own copy of the unit from starting; `host.sh` installs renew afresh.
 const NOT_YET: &str = "[Unit]\nConditionPathExists=/nowhere\n";
@@ -44,8 +44,8 @@ fn walk(script: &str) {
 
 fn supply(sandbox: &Sandbox) {
     let mut copy = Command::new("sh");
-    copy.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-euc", SUPPLY, "supply"]);
-    copy.arg(sandbox.root()).arg(env!("CARGO_BIN_EXE_renew")).arg(sandbox.real_compose());
+    copy.current_dir(project()).args(["-euc", SUPPLY, "supply"]);
+    copy.arg(sandbox.root()).arg(binary()).arg(sandbox.real_compose());
     run(copy).expect(0);
     for page in markdown::WALKED_PAGES {
         let text = fs::read_to_string(sandbox.root().join(format!("source/docs/{page}.md")));

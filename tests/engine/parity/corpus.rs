@@ -12,7 +12,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 
 use crate::fixtures::subnet;
-use crate::support::Sandbox;
+use crate::support::{Sandbox, project};
 use crate::takeover::init::init;
 use crate::takeover::leave::run_printed_up;
 
@@ -28,7 +28,7 @@ const AT_A_TIME: usize = 4;
 const SAMPLE: [&str; 2] = ["immich", "ghost"];
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stacks")
+    project().join("tests/stacks")
 }
 
 /// Every file below a folder, as a path relative to it.

@@ -1,10 +1,11 @@
-//! Pushes in depth: enrolment, the listener, the host's rules, and a fleet in network namespaces.
+//! Pushes: the main path, enrolment, the listener, the host's rules, and a fleet in network namespaces.
 
 mod enrolment;
 mod following;
 mod hashes;
 mod leases;
 mod listener;
+mod main_path;
 mod namespaces;
 mod packs;
 mod peer;

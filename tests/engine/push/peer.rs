@@ -11,7 +11,6 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use hmac::{Hmac, KeyInit, Mac};
 use rcgen::{CertificateParams, KeyPair};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::{
@@ -20,6 +19,8 @@ use rustls::{
 };
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+
+use crate::support::ciphers;
 
 /// The code of an invitation.
 #[derive(Clone, Copy)]
@@ -83,7 +84,7 @@ impl Enrolment {
 
 /// A client that asks for the key of the invitation, and has not sent anything yet.
 pub fn client() -> ClientConnection {
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(ciphers())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("TLS 1.3")
         .dangerous()
@@ -98,7 +99,7 @@ pub fn client() -> ClientConnection {
 pub fn reflect(listener: &TcpListener, key: &KeyPair) -> Option<Value> {
     let certificate = CertificateParams::default().self_signed(key).expect("a certificate");
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(ciphers())
         .with_safe_default_protocol_versions()
         .and_then(|it| {
             it.with_no_client_auth().with_single_cert(vec![certificate.into()], key.into())
@@ -167,6 +168,6 @@ impl ServerCertVerifier for AnyHost {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
+        ciphers().signature_verification_algorithms.supported_schemes()
     }
 }

@@ -3,8 +3,8 @@
 
 use serde_json::json;
 
-use crate::host::lives;
-use crate::release::{Release, for_each};
+use super::host::lives;
+use super::release::{Release, for_each};
 use crate::support::Sandbox;
 
 const STACK: &str = "services:

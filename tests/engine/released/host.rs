@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::release::Release;
+use super::release::Release;
 use crate::support::{Program, Sandbox, text};
 
 pub const SERVICES: [&str; 5] = ["shop", "wiki", "blog", "notes", "site"];

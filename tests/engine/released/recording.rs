@@ -1,14 +1,14 @@
 //! Lets each release write the state that `tests/golden/released` keeps of it, unless that is there.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::json;
 
-use crate::host;
-use crate::release::{Release, for_each};
-use crate::support::run;
+use super::host;
+use super::release::{Release, for_each};
+use crate::support::{project, run};
 
 /// The releases that had no `snapshot`.
 const BEFORE_SNAPSHOTS: [&str; 2] = ["e45d35a", "7066334"];
@@ -39,5 +39,5 @@ fn record(release: Release) {
 }
 
 fn folder(release: Release) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/released").join(release.commit)
+    project().join("tests/golden/released").join(release.commit)
 }

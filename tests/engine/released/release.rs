@@ -1,9 +1,9 @@
 //! The released commits, and their binaries in the folder that `RELEASED` names.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::thread;
 
-use crate::support::{Output, Sandbox, needs, prerequisites, run};
+use crate::support::{Output, Sandbox, needs, prerequisites, project, run};
 
 /// The oldest is first.
 const COMMITS: &str = include_str!("../../golden/released/commits.txt");
@@ -32,7 +32,7 @@ impl Release {
 
     pub fn binary(self) -> PathBuf {
         let folder = std::env::var_os("RELEASED").unwrap_or("target/released".into());
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(self.commit)
+        project().join(folder).join(self.commit)
     }
 
     /// Returns true if this machine has all that a test of this release needs.

@@ -4,10 +4,10 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::host::{self, lives};
+use super::host::{self, lives};
+use super::release::{Release, for_each};
 use crate::lost::lost;
-use crate::release::{Release, for_each};
-use crate::site::{Site, v};
+use crate::self_update::site::{Site, v};
 use crate::support::{Output, needs};
 
 /// With this the launcher starts no other version, and the log names each file that does not parse.

@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::host::{self, SERVICES, lives};
+use super::host::{self, SERVICES, lives};
+use super::release::{Release, for_each};
 use crate::lost::lost;
-use crate::release::{Release, for_each};
 use crate::support::Sandbox;
 
 #[test]

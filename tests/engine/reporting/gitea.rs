@@ -2,7 +2,6 @@
 
 use std::net::{SocketAddrV4, TcpStream};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -11,7 +10,7 @@ use tempfile::TempDir;
 use super::shop_and_blog::{crash, in_verification, pass, push, running, status_with};
 use crate::fixtures::shell;
 use crate::support::http::ask;
-use crate::support::{Running, free_address, needs, run, text, wait_for};
+use crate::support::{Running, free_address, needs, project, run, text, wait_for};
 
 /// Gitea does not run as root.
 const NOBODY: u32 = 65534;
@@ -28,9 +27,7 @@ impl Gitea {
     fn start() -> Option<Gitea> {
         let (home, address) = (tempfile::tempdir().expect("a folder"), free_address());
         let program = home.path().join("gitea");
-        if std::fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/gitea"), &program)
-            .is_err()
-        {
+        if std::fs::copy(project().join("target/gitea"), &program).is_err() {
             needs::left_out("it needs Gitea: make setup");
             return None;
         }

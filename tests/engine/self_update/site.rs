@@ -9,7 +9,8 @@ use std::sync::Mutex;
 
 use serde_json::{Value, json};
 
-use crate::support::{Output, Running, Sandbox, needs, run, text, wait_for};
+use crate::support::image::digest;
+use crate::support::{Output, Running, Sandbox, binary, needs, project, run, text, wait_for};
 
 pub const PACKAGE: &str = env!("CARGO_PKG_VERSION");
 pub const WEB: &str = "services:\n  web: {image: IMAGES/web:1, network_mode: none, \
@@ -28,11 +29,13 @@ pub fn target() -> String {
 pub fn patched(major: u32) -> PathBuf {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("renew-{major}"));
+    // `RENEW` may name another binary than in the last run.
+    let origin = &digest(binary().as_os_str().as_encoded_bytes())[7..15];
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("renew-{major}-{origin}"));
     let script = r#"[ "$2" -nt "$1" ] || {
         strip -o "$2.$$" "$1"; LC_ALL=C sed -i "s/$3/$4/g" "$2.$$"; mv "$2.$$" "$2"; }"#;
     let mut shell = Command::new("sh");
-    shell.args(["-ec", script, "sh", env!("CARGO_BIN_EXE_renew")]).arg(&path);
+    shell.args(["-ec", script, "sh"]).arg(binary()).arg(&path);
     shell.args([PACKAGE.replace('.', "\\."), v(major)]);
     run(shell).expect(0);
     path
@@ -103,7 +106,7 @@ impl Site {
 
     /// Signs, publishes and tags a file with the project's release script.
     pub fn release_file(&self, major: u32, file: &Path) {
-        let (top, file, version) = (env!("CARGO_MANIFEST_DIR"), file.display(), v(major));
+        let (top, file, version) = (project().display(), file.display(), v(major));
         self.sh(&format!(
             "'{top}/scripts/publish' --key key --to out --repo source --binary '{file}' \
              --version {version}"

@@ -10,7 +10,9 @@ use std::{fmt, thread};
 
 use serde_json::{Value, json};
 
-use crate::support::{LABEL, Program, Sandbox, free_address, markdown, needs, text, wait_for};
+use crate::support::{
+    LABEL, Program, Sandbox, free_address, markdown, needs, project, text, wait_for,
+};
 
 /// Twenty requests a second.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -81,10 +83,10 @@ impl Proxy {
 
 /// A code block of the page.
 fn recipe(name: &str) -> String {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/start-first.md");
+    let page = project().join("docs/start-first.md");
     let blocks = markdown::blocks(&std::fs::read_to_string(page).expect("the page"));
     let block = blocks.into_iter().find(|block| block.name == name);
-    block.unwrap_or_else(|| panic!("{page} has no block {name}")).code
+    block.unwrap_or_else(|| panic!("docs/start-first.md has no block {name}")).code
 }
 
 /// The settings of `web` in the configuration at the top of the page.

@@ -1,27 +1,13 @@
 //! `make soak`: the daemon ticks every second for twenty minutes (`MINUTES=1` for less), with a disturbance
 //! each minute. Its memory, open files and threads must not grow after the first minutes.
 
-#![allow(
-    clippy::expect_used,
-    clippy::panic,
-    clippy::print_stderr,
-    clippy::disallowed_methods,
-    reason = "tests drive processes and clocks directly, and fail by panicking"
-)]
-
-#[allow(dead_code, reason = "other test executables use the rest")]
-#[path = "../fixtures.rs"]
-mod fixtures;
-#[allow(dead_code, unused_imports, reason = "other test executables use the rest")]
-#[path = "../../support/mod.rs"]
-mod support;
-
 use std::fs;
 use std::time::{Duration, Instant};
 
-use fixtures::{THREE, three_pushed};
 use serde_json::json;
-use support::Sandbox;
+
+use crate::support::Sandbox;
+use crate::{THREE, three_pushed, tiers};
 
 /// The time between two samples of the process.
 const EVERY: Duration = Duration::from_secs(2);
@@ -77,6 +63,9 @@ fn disturb(sandbox: &Sandbox, minute: u64) {
 
 #[test]
 fn a_daemon_holds_no_more_after_twenty_minutes_than_after_five() {
+    if !tiers::is_asked_for("soak") {
+        return;
+    }
     let Some(sandbox) = three_pushed() else { return };
     let minutes = std::env::var("MINUTES").ok().and_then(|text| text.parse().ok());
     let minutes: u64 = minutes.unwrap_or(MINUTES);

@@ -1,7 +1,19 @@
 //! The library's engine and registry clients against a real engine and registry, without the renew
-//! binary. Skipped without an engine, unless `RENEW_ENGINE_TIER=required` makes that a failure.
+//! binary. They stand here because `tests/engine` imports nothing of the product. `make test-rest` runs
+//! them.
 
-#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::disallowed_methods,
+    reason = "tests use files directly, and fail by panicking"
+)]
+
+#[path = "support/needs.rs"]
+mod needs;
+#[path = "support/port.rs"]
+mod port;
 
 use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
@@ -21,8 +33,6 @@ use renew::docker::registry::{RegistryClient, RegistryConfig, RegistryError};
 use renew::sys::clock::{Clock, SystemClock};
 use renew::sys::env;
 use renew::sys::exec::{Cancel, Done, Exec, Job, SystemExec};
-
-use crate::support::{needs, port};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const STALL: Duration = Duration::from_secs(30);

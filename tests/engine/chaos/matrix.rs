@@ -6,21 +6,6 @@
 //! - `POINT=count` only counts the effects.
 //! - `RESUME=FILE` logs the rows that passed to that file, and skips them the next time.
 
-#![allow(
-    clippy::expect_used,
-    clippy::panic,
-    clippy::print_stderr,
-    clippy::disallowed_methods,
-    reason = "tests drive processes and clocks directly, and fail by panicking"
-)]
-
-#[allow(unused_imports, reason = "faults/killed.rs uses the other exports")]
-#[path = "mod.rs"]
-mod chaos;
-#[allow(dead_code, unused_imports, reason = "other test executables use the rest")]
-#[path = "../../support/mod.rs"]
-mod support;
-
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
@@ -28,7 +13,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::time::Instant;
 
-use chaos::{Ended, Moment, Point, Route, Source, Victim, World};
+use super::{Ended, Moment, Point, Route, Source, Victim, World};
+use crate::tiers;
 
 /// The number of sandboxes that run in parallel for each processor. A run mostly waits.
 const LANES: usize = 4;
@@ -47,6 +33,9 @@ struct Tally {
 
 #[test]
 fn a_run_killed_at_any_effect_recovers_within_two_runs() {
+    if !tiers::is_asked_for("chaos") {
+        return;
+    }
     let wanted = std::env::var("POINT").unwrap_or_default();
     if let Ok(point) = wanted.parse::<Point>() {
         let Some(mut world) = World::begin(point.route, point.victim) else { return };
