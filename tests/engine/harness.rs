@@ -3,12 +3,13 @@
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rustix::process::Signal;
 
 use crate::support::binary::check_fresh;
-use crate::support::{Running, Sandbox, project, wait_for};
+use crate::support::{Front, Running, Sandbox, Turn, project, wait_for};
 use crate::{THREE, three_pushed};
 
 #[test]
@@ -216,4 +217,19 @@ fn the_binary_that_renew_names_has_to_exist() {
     let stdout = String::from_utf8_lossy(&said.stdout);
     let words = format!("RENEW names {}/none/renew, which is no file", project().display());
     assert!(!said.status.success() && stdout.contains(&words), "{said:?}");
+}
+
+#[test]
+fn a_view_that_has_missed_the_answer_of_the_engine_runs_again() {
+    let Some(sandbox) = crate::three_running() else { return };
+    let socket = sandbox.root().join("engine.sock");
+    let is_first = AtomicBool::new(true);
+    let _engine = Front::unix(&socket, sandbox.engine_socket().as_ref(), move |_, _| {
+        if is_first.swap(false, Ordering::SeqCst) {
+            std::thread::sleep(Duration::from_secs(4));
+        }
+        Turn::Pass
+    });
+    let host = format!("unix://{}", socket.display());
+    sandbox.renew_with(["wait", "--timeout", "0s"], &[("DOCKER_HOST", &host)]).expect(0);
 }

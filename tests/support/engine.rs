@@ -7,7 +7,6 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::process::Command;
 
-use chrono::{DateTime, Utc};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -38,17 +37,6 @@ impl Sandbox {
             .envs(self.docker_host().map(|host| ("DOCKER_HOST", host)));
         // A command of `docker exec` is killed when its container ends.
         Running::start(docker).may_end_by(&[Signal::KILL]).finish()
-    }
-
-    /// Waits until the engine has been up for two minutes. Until then renew excuses a crash loop, and
-    /// tries a resumed change that fails again later, instead of quarantining it.
-    #[track_caller]
-    pub fn wait_for_older_engine(&self) {
-        let began = self.docker(["network", "inspect", "-f", "{{json .Created}}", "bridge"]);
-        let began: DateTime<Utc> = serde_json::from_str(&began).expect("a time");
-        wait_for("an older engine", 300, || {
-            ((Utc::now() - began).num_minutes() >= 2).then_some(())
-        });
     }
 
     /// Runs a script in a container that may die of it. The exit code of `docker exec` is then a matter

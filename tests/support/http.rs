@@ -9,7 +9,7 @@ use std::time::Duration;
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
 
-use super::{Running, Sandbox, free_address, wait_for};
+use super::{Running, Sandbox, free_address, pace, wait_for};
 
 /// The secret of the webhook. The recorded delivery of Gitea is signed with it.
 pub const SECRET: &str = "the-webhook-secret-of-the-tests-only";
@@ -48,8 +48,17 @@ pub fn connect(address: SocketAddrV4) -> TcpStream {
     stream
 }
 
-/// Sends a request like `GET /` over TCP. Each of the `fields` ends with its line end.
+/// Sends a request like `GET /` over TCP. Each of the `fields` ends with its line end. A view that
+/// has missed the answer of a busy engine is asked for again.
 pub fn ask(address: SocketAddrV4, line: &str, fields: &str, body: &str) -> Answer {
+    if !["GET /", "GET /summary", "GET /metrics"].contains(&line) {
+        return ask_once(address, line, fields, body);
+    }
+    pace::with_health(|| ask_once(address, line, fields, body), |answer| &answer.body)
+}
+
+/// The same, whatever the answer is.
+pub fn ask_once(address: SocketAddrV4, line: &str, fields: &str, body: &str) -> Answer {
     Answer::exchange(connect(address), &request(line, fields, body))
 }
 

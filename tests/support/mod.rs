@@ -20,6 +20,7 @@ mod loop_disk;
 mod machine;
 pub mod markdown;
 pub mod needs;
+mod pace;
 mod parity;
 pub mod port;
 pub mod prerequisites;

@@ -20,7 +20,7 @@ use super::programs::Program;
 use super::registry::Registry;
 use super::turn::Turn;
 use super::wrappers::{Started, Wrappers};
-use super::{binary, default_states, needs, prerequisites};
+use super::{binary, default_states, needs, pace, prerequisites};
 
 /// The guard's script. It waits for the end of its input, then removes everything with the
 /// sandbox's id, unless the input was `keep`. A logged process is killed only if its command line
@@ -128,6 +128,8 @@ impl Sandbox {
         if !prerequisites::are_met() {
             return None;
         }
+        let binary = binary().to_owned();
+        pace::age_engine();
         let turn = Turn::take();
         let root = root_folder();
         let seed =
@@ -135,7 +137,7 @@ impl Sandbox {
         let id = format!("rt{}", &image::digest(seed.as_bytes())[7..17]);
         let sandbox = Sandbox {
             host: root.path().join(&id),
-            binary: binary().to_owned(),
+            binary,
             wrappers: Wrappers::install(root.path()),
             registry: RefCell::new(Registry::start(&root.path().join("registry"))),
             base: image::base(&id),
@@ -402,16 +404,16 @@ impl Sandbox {
         self.git(root, &["clone", "-q", "remote.git", &self.id]);
     }
 
-    /// Runs renew to its end.
+    /// Runs renew to its end. A view that has missed the answer of a busy engine runs again.
     #[track_caller]
     pub fn renew<const N: usize>(&self, args: [&str; N]) -> Output {
-        run(self.renew_command(&args, &[]))
+        self.renew_with(args, &[])
     }
 
     /// Runs renew with more environment variables.
     #[track_caller]
     pub fn renew_with<const N: usize>(&self, args: [&str; N], env: &[(&str, &str)]) -> Output {
-        run(self.renew_command(&args, env))
+        pace::past_a_busy_engine(&args, || run(self.renew_command(&args, env)))
     }
 
     /// Runs renew from a shell script, in which `"$@"` is the command.

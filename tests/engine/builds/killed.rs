@@ -4,7 +4,7 @@
 use super::shop::{self, DOCKERFILE, image_id, private_names, version};
 use crate::chaos::{Point, Traps};
 use crate::faults::killed_in_remedy::at_each_point;
-use crate::support::{Sandbox, text};
+use crate::support::text;
 
 /// Kills the run that deploys version 2 with this Dockerfile. Two runs later the host has to be at
 /// the `expected` result and version. Returns false if the run has no such point.
@@ -43,7 +43,6 @@ fn a_build_is_deployed_after_any_kill() {
 
 #[test]
 fn a_bad_build_is_rolled_back_after_any_kill() {
-    let Some(()) = Sandbox::open().map(|it| it.wait_for_older_engine()) else { return };
     at_each_point(&|point| {
         survives(point, &format!("{DOCKERFILE}CMD exit 3\n"), ("quarantined", "1"))
     });

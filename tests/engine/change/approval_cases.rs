@@ -93,9 +93,6 @@ fn a_dashboard_sees_it_and_an_operator_of_the_fleet_gives_it() {
             "git": "waiting", "health": "running",
         }],
     });
-    // The health is unknown while the engine is slow.
-    let is_known = || get("GET /summary").json()["services"][0]["health"] != "unknown";
-    crate::support::wait_for("the health", 120, || is_known().then_some(()));
     assert_eq!(get("GET /summary").json(), summary);
     assert!(get("GET /").body.contains(&format!("renew approve app {id}")));
     daemon.terminate();

@@ -35,8 +35,6 @@ fn a_hook_runs_once_after_any_kill() {
 
 #[test]
 fn a_failed_hook_runs_once_and_is_rolled_back_after_any_kill() {
-    let Some(()) = Sandbox::with_compose(PRE_START).map(|it| it.wait_for_older_engine()) else {
-        return;
-    };
+    let Some(()) = Sandbox::with_compose(PRE_START).map(drop) else { return };
     at_each_point(&|point| survives(point, "bad", ("quarantined", "bad old")));
 }

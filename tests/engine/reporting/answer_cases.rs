@@ -26,7 +26,7 @@ fn without_a_branch_the_commit_of_the_clone_is_awaited() {
     sandbox.git(&sandbox.host, &["commit", "--allow-empty", "-m", "On the host"]);
     sandbox.renew(["wait", "--timeout", "0s"]).expect(4);
     sandbox.renew(["sync"]).expect(0);
-    sandbox.renew(["wait"]).expect(0);
+    sandbox.renew(["wait", "--timeout", "0s"]).expect(0);
 }
 
 #[test]

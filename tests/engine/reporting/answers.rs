@@ -7,7 +7,7 @@ use super::shop_and_blog::{
 };
 use crate::change::asking::closed_window;
 use crate::fixtures::shell;
-use crate::support::http::ask;
+use crate::support::http::{ask, ask_once};
 use crate::support::{Front, Sandbox, Turn, text, wait_for};
 
 const GREEN: &str = "success: blog matches healthy, shop matches healthy";
@@ -20,7 +20,6 @@ fn exit_code_now(sandbox: &Sandbox) -> i32 {
 fn a_deployment_is_followed_through_a_kill_a_failure_and_its_fix() {
     let Some(sandbox) = running(json!({})) else { return };
     assert_eq!(answers(&status(&sandbox)), GREEN);
-    sandbox.wait_for_older_engine();
     let bad = push(&sandbox, "shop", 2);
     sandbox
         .writes_nothing(|| assert_eq!(exit_code_now(&sandbox), 4, "the host has not fetched it"));
@@ -104,35 +103,27 @@ fn health_comes_from_the_engine_and_is_unknown_while_that_hangs() {
     });
     let (_daemon, address) = sandbox.start_listening();
     let summary_with = |words: &str| {
-        let summary = || ask(address, "GET /summary", "", "").json();
+        let summary = || ask_once(address, "GET /summary", "", "").json();
         wait_for(words, 300, || Some(summary()).filter(|it| answers(it) == words))
     };
     summary_with(GREEN);
-    // Each view gives the engine a few seconds, and says "unknown" if other tests keep it busy for longer.
-    let comes_true =
-        |what, is_true: &dyn Fn() -> bool| wait_for(what, 300, || is_true().then_some(()));
 
     sandbox.writes_nothing(|| {
         shell(&sandbox, "rm verdicts/shop-1.good; docker stop SANDBOX-blog-blog-1");
         let summary = summary_with("failure: blog matches stopped, shop matches unhealthy");
         assert_eq!((&summary["running"], &summary["needs_human"]), (&json!(0), &json!(0)));
-        comes_true("the page", &|| {
-            ask(address, "GET /", "", "")
-                .body
-                .contains("<h1>0 of 2 services as declared, 1 not working")
-        });
-        comes_true("the answer of wait", &|| exit_code_now(&sandbox) == 2);
+        let page = ask(address, "GET /", "", "").body;
+        assert!(page.contains("<h1>0 of 2 services as declared, 1 not working"), "{page}");
+        assert_eq!(exit_code_now(&sandbox), 2);
         sandbox.remove_by_force("SANDBOX-shop-shop-1");
-        comes_true("the metrics", &|| {
-            sandbox.renew(["metrics"]).stdout.contains(r#"compose_service="shop",health="down"} 1"#)
-        });
+        sandbox.renew(["metrics"]).shows(&[r#"compose_service="shop",health="down"} 1"#]);
     });
 
     engine.be_silent(true);
     summary_with("pending: blog matches unknown, shop matches unknown");
     let n_unanswered = engine.unanswered();
     for route in ["GET /", "GET /metrics", "GET /summary"].repeat(4) {
-        assert_eq!(ask(address, route, "", "").status, 200);
+        assert_eq!(ask_once(address, route, "", "").status, 200);
     }
     assert!(engine.unanswered() < n_unanswered + 4, "the requests share a look");
 }

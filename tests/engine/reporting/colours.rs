@@ -4,16 +4,13 @@ use serde_json::json;
 
 use super::shop_and_blog::{answers, crash, pass, push, running, stack, status};
 use crate::fixtures::shell;
-use crate::support::{Output, Sandbox, needs, wait_for};
+use crate::support::{Output, Sandbox, needs};
 
 const GREEN: &str = "success: blog matches healthy, shop matches healthy";
 
-/// The answer of this moment. A busy engine may need more than the two seconds that it gets.
+/// The answer of this moment.
 fn wait(sandbox: &Sandbox) -> Output {
-    wait_for("an answer of the engine", 300, || {
-        let output = sandbox.renew(["wait", "--timeout", "0s"]);
-        (!output.stdout.contains("the engine gave no answer in")).then_some(output)
-    })
+    sandbox.renew(["wait", "--timeout", "0s"])
 }
 
 fn shop_up(sandbox: &Sandbox, options: &str) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::shop_and_blog::{crash, in_verification, pass, push, push_file, running, stack};
 use super::status_page::browse;
-use crate::sites::host::{Host, app, port_label, router, with, with_wrong_labels};
+use crate::sites::host::{Host, app, impatient, port_label, router, with};
 use crate::support::http::ask;
 use crate::support::{Program, Sandbox, needs, wait_for};
 
@@ -141,7 +141,7 @@ fn a_deployment_shows_beside_a_failure() {
 
     wiki["image"] = json!("IMAGES/wiki:1.44.0");
     wiki["labels"][port_label("wiki")] = json!("81");
-    host.write("wiki", &wiki, &with_wrong_labels());
+    host.write("wiki", &wiki, &impatient());
     let shop = tagged("shop", 2, "2.4.0");
     // A pull would put the address of the test's registry into the picture.
     sandbox.docker(["pull", &sandbox.fill("IMAGES/shop:2.4.0")]);

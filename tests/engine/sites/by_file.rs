@@ -31,7 +31,7 @@ fn with_caddy() -> Option<Host> {
         host.write(name, &plain_app(200), &listed(name, "2m"));
     }
     host.push();
-    host.sync(0);
+    host.first_sync();
     host.serves("shop", 200);
     host.serves("blog", 200);
     Some(host)

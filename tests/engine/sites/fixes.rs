@@ -7,7 +7,7 @@ use crate::support::{GitServer, Program, Quality, Running};
 
 /// No test can sit this wait out.
 fn endless() -> Value {
-    json!({ "verify": { "timeout": "1h", "soak": "10s" } })
+    json!({ "verify": { "timeout": "1h" } })
 }
 
 /// Pushes a `version` of `shop`, and returns its sync once that waits for the site.
@@ -119,7 +119,7 @@ fn a_kill_between_the_wait_and_its_fix_loses_no_site() {
 fn other_commits_leave_the_verdict_to_the_wait() {
     let Some(host) = Host::with_traefik(&["shop", "blog"]) else { return };
     host.sandbox.publish_program(Program::Web, &["web:2", "web:3"]);
-    let settings = json!({ "verify": { "timeout": "20s", "soak": "10s" } });
+    let settings = json!({ "verify": { "timeout": "20s" } });
     let image = |version: &Value, tag| with(version, "/image", format!("IMAGES/web:{tag}"));
     let cases = [
         // It is for another stack.

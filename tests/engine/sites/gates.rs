@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::host::{
-    Host, app, behind, login, nginx_with, report, router, with, with_script, with_wrong_labels,
+    Host, app, behind, impatient, login, nginx_with, report, router, with, with_script,
 };
 use crate::support::free_address;
 
@@ -15,15 +15,11 @@ fn with_middleware(app: &Value, options: &[(&str, &str)]) -> Value {
     app
 }
 
-fn soaked() -> Value {
-    json!({ "verify": { "soak": "10s" } })
-}
-
 #[test]
 fn a_login_that_says_400_stays() {
     let Some(host) = Host::with_traefik(&["auth", "shop"]) else { return };
     host.keeps("auth", &login("return 400;"), &Value::Null);
-    let notes = host.keeps("shop", &behind(&app("shop", 200), "shop", "sso@docker"), &soaked());
+    let notes = host.keeps("shop", &behind(&app("shop", 200), "shop", "sso@docker"), &Value::Null);
     assert!(notes.contains("now: status 400), and the change has put a lock"), "{notes}");
     host.serves("shop", 400);
 }
@@ -34,8 +30,8 @@ fn an_allow_list_that_says_404_stays_and_is_not_lost() {
     let list =
         [("ipallowlist.sourcerange", "192.0.2.1/32"), ("ipallowlist.rejectstatuscode", "404")];
     let wide = [("ipallowlist.sourcerange", "0.0.0.0/0"), list[1]];
-    host.keeps("shop", &with_middleware(&app("shop", 200), &wide), &soaked());
-    host.keeps("shop", &with_middleware(&app("shop", 200), &list), &soaked());
+    host.keeps("shop", &with_middleware(&app("shop", 200), &wide), &Value::Null);
+    host.keeps("shop", &with_middleware(&app("shop", 200), &list), &Value::Null);
     host.sandbox.renew(["doctor"]).shows(&["(status 404), but the app behind may be unchecked"]);
     for _ in 0..2 {
         host.let_pass(300);
@@ -49,7 +45,7 @@ fn an_allow_list_that_says_404_stays_and_is_not_lost() {
 fn a_404_behind_a_middleware_from_a_file_stays_and_is_lost() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     host.await_routes();
-    host.write("shop", &behind(&app("shop", 200), "shop", "gate@file"), &with_wrong_labels());
+    host.write("shop", &behind(&app("shop", 200), "shop", "gate@file"), &impatient());
     host.push();
     let error = &report(&host.sync(2), "shop", "failed")["error"];
     assert!(error.to_string().contains("may have locked the site on purpose"), "{error}");
@@ -69,13 +65,9 @@ fn a_wrong_prefix_and_an_undefined_name_go_back() {
         &rule,
         "Host(`shop.test`,) && PathPrefix(`/app`)",
     );
-    host.keeps("shop", &shop, &soaked());
-    host.undoes(
-        "shop",
-        &with_middleware(&shop, &[("stripprefix.prefixes", "/app")]),
-        &with_wrong_labels(),
-    );
-    host.undoes("shop", &behind(&shop, "shop", "typo@docker"), &with_wrong_labels());
+    host.keeps("shop", &shop, &Value::Null);
+    host.undoes("shop", &with_middleware(&shop, &[("stripprefix.prefixes", "/app")]), &impatient());
+    host.undoes("shop", &behind(&shop, "shop", "typo@docker"), &impatient());
 }
 
 #[test]
@@ -94,11 +86,11 @@ fn a_site_is_held_to_each_address_unless_the_commit_takes_that_away() {
     let on = |entrypoints: &str| {
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "entrypoints")), entrypoints)
     };
-    host.keeps("shop", &on("lan,https"), &soaked());
+    host.keeps("shop", &on("lan,https"), &Value::Null);
 
-    let message = host.undoes("shop", &on("lan,htps"), &with_wrong_labels());
+    let message = host.undoes("shop", &on("lan,htps"), &impatient());
     assert!(message.contains(&format!("(status 404 at {public})")), "{message}");
-    let notes = host.keeps("shop", &on("lan"), &soaked());
+    let notes = host.keeps("shop", &on("lan"), &Value::Null);
     assert!(notes.contains(&format!("shop.test no longer answers at {public}")), "{notes}");
 }
 
@@ -109,7 +101,7 @@ fn a_site_that_moves_to_an_unpublished_entrypoint_stays_there() {
     host.await_routes();
     let private =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "entrypoints")), "lan");
-    host.write("shop", &private, &with_wrong_labels());
+    host.write("shop", &private, &impatient());
     host.push();
     assert_eq!(report(&host.sync(2), "shop", "failed")["error"]["reason"], "site_lost");
     host.serves("shop", 404);

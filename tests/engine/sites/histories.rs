@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::host::{Host, app, port_label, router, with, with_wrong_labels};
+use super::host::{Host, app, impatient, port_label, router, with};
 use crate::crossings::search::seeds;
 use crate::support::Random;
 
@@ -90,7 +90,7 @@ fn live(seed: u64) {
             Update | Rename | UpdateProxy | UpdateAll => None,
         };
         if let Some((name, bad)) = &bad {
-            host.write(name, &with(bad, "/environment/MARK", mark), &with_wrong_labels());
+            host.write(name, &with(bad, "/environment/MARK", mark), &impatient());
         }
         host.push();
         if kill_after_ms > 0 {

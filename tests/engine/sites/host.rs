@@ -14,6 +14,9 @@ use crate::support::{
 };
 
 const EDGE: &str = "SANDBOX-edge";
+/// renew's default. A new container often gets the address of the old one, and on a busy machine a
+/// proxy keeps the old route for seconds. Without a soak a wrong version would pass meanwhile.
+const SOAK: &str = "10s";
 
 pub struct Host<S = Box<Sandbox>> {
     pub sandbox: S,
@@ -110,12 +113,6 @@ pub fn impatient() -> Value {
     json!({ "verify": { "timeout": "4s" } })
 }
 
-/// The same for a version with wrong labels. A new container often gets the address of the old one,
-/// and on a busy machine Traefik keeps the old route for seconds, so this has the default soak.
-pub fn with_wrong_labels() -> Value {
-    with(&impatient(), "/verify/soak", "10s")
-}
-
 impl Host {
     /// A host with these services, on which nothing runs yet.
     pub fn open(names: &[&str]) -> Option<Host> {
@@ -132,7 +129,7 @@ impl Host {
     fn defaults() -> Value {
         json!({
             // Most wrong routes here are a wrong port, which would otherwise fail before any request.
-            "verify": { "timeout": "2m", "soak": "0s", "ports": false },
+            "verify": { "timeout": "2m", "soak": SOAK, "ports": false },
             "health": { "timeout": "15s" },
             "remove_orphans": true,
         })
@@ -145,7 +142,7 @@ impl Host {
         host.write("proxy", &host.traefik(&[]), &Value::Null);
         apps.iter().for_each(|name| host.write(name, &app(name, 200), &Value::Null));
         host.push();
-        host.sync(0);
+        host.first_sync();
         apps.iter().for_each(|name| host.serves(name, 200));
         Some(host)
     }
@@ -235,6 +232,17 @@ impl<S: Deref<Target = Sandbox>> Host<S> {
     #[track_caller]
     pub fn sync(&self, code: i32) -> Output {
         self.sandbox.renew(["sync", "--json"]).expect(code)
+    }
+
+    /// Deploys a host on which nothing runs. No old route can deceive yet, so this saves the soak.
+    #[track_caller]
+    pub fn first_sync(&self) {
+        let set_soak = |soak: &str| {
+            self.sandbox.amend_config(|config| config["defaults"]["verify"]["soak"] = json!(soak));
+        };
+        set_soak("0s");
+        self.sync(0);
+        set_soak(SOAK);
     }
 
     /// Pushes a version of a stack once the proxy has caught up with the last change. A site that

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, behind, impatient, login, report, with, with_wrong_labels};
+use super::host::{Host, app, behind, impatient, login, report, with};
 use super::rounds::{LOGIN, Network, Rounds, Runner, doomed};
 
 const PASSES: &str = "return 200;";
@@ -34,7 +34,7 @@ fn a_login_that_silences_all_its_sites_goes_back() {
     assert_eq!(host.status_of("https://blog.test/"), 200);
 
     let renamed = login(PASSES).to_string().replace("middlewares.sso.", "middlewares.gate.");
-    host.undoes(LOGIN, &serde_json::from_str(&renamed).expect("JSON"), &with_wrong_labels());
+    host.undoes(LOGIN, &serde_json::from_str(&renamed).expect("JSON"), &impatient());
 
     host.keeps(LOGIN, &login("return 401;"), &Value::Null);
     host.has_told("the reply of wiki.test has changed (before: status 200; now: status 401)");
@@ -115,7 +115,7 @@ fn a_slow_login_excuses_an_app_and_not_its_own_site() {
 
     let own_site_dies = login(PASSES).to_string().replace("/ { return 200;", "/ { return 500;");
     let own_site_dies: Value = serde_json::from_str(&own_site_dies).expect("JSON");
-    let message = host.undoes(LOGIN, &behind(&own_site_dies, LOGIN, "sso"), &with_wrong_labels());
+    let message = host.undoes(LOGIN, &behind(&own_site_dies, LOGIN, "sso"), &impatient());
     assert!(message.contains("auth.test answered"), "{message}");
 }
 

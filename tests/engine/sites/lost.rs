@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, plain_app, report, router, with, with_wrong_labels, wrong_port};
+use super::host::{Host, app, impatient, plain_app, report, router, with, wrong_port};
 use super::rounds::{Network, Rounds, Runner};
 use crate::support::http::ask;
 use crate::support::{text, wait_for};
@@ -11,7 +11,7 @@ use crate::support::{text, wait_for};
 fn lose_shop(host: &Host, level: &str) -> Value {
     host.await_routes();
     host.write("proxy", &host.traefik(&[&format!("--log.level={level}")]), &Value::Null);
-    host.write("shop", &wrong_port("shop"), &with_wrong_labels());
+    host.write("shop", &wrong_port("shop"), &impatient());
     host.push();
     let output = host.sync(2);
     report(&output, "proxy", "changed");
@@ -117,7 +117,7 @@ fn a_paused_proxy_with_a_pending_change_hides_no_wrong_port() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     host.sandbox.renew(["pause", "proxy"]).expect(0);
     host.write("proxy", &host.traefik(&["--log.level=WARN"]), &Value::Null);
-    host.write("shop", &wrong_port("shop"), &with_wrong_labels());
+    host.write("shop", &wrong_port("shop"), &impatient());
     host.push();
     host.sync(2);
     is_lost(&host, "shop");
@@ -127,7 +127,7 @@ fn a_paused_proxy_with_a_pending_change_hides_no_wrong_port() {
 fn a_stopped_sidecar_hides_no_wrong_port_of_a_listed_site() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let write = |shop: Value| {
-        let settings = with(&with_wrong_labels(), "/sites", json!(["shop.test"]));
+        let settings = with(&impatient(), "/sites", json!(["shop.test"]));
         host.write_stack("shop", json!({ "shop": shop, "sidecar": plain_app(200) }), &settings);
     };
     write(app("shop", 200));
@@ -173,11 +173,11 @@ fn a_site_that_needed_the_proxy_which_went_back_names_that() {
 fn a_worker_that_restarts_hides_no_bad_proxy() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let stack = json!({ "shop": app("shop", 200), "worker": plain_app(200) });
-    host.write_stack("shop", stack, &super::host::impatient());
+    host.write_stack("shop", stack, &impatient());
     host.push();
     host.sync(0);
     let lost_socket = host.traefik(&["--providers.docker.endpoint=unix:///wrong.sock"]);
-    host.write("proxy", &lost_socket, &json!({ "verify": { "soak": "10s" } }));
+    host.write("proxy", &lost_socket, &Value::Null);
     let sync = host.begin_change("proxy");
     host.sandbox.docker(["restart", &host.id("worker")]);
     sync.finish();
@@ -192,7 +192,7 @@ fn a_proxy_that_is_taken_down_loses_its_sites() {
     let Some(mut rounds) = Rounds::open(&["shop"], Runner::Sync, Network::ByHand) else { return };
     // Another proxy of this host has a site of the same name.
     let Some(_other) = Host::with_traefik(&["shop"]) else { return };
-    rounds.stack("shop").settings = super::host::impatient();
+    rounds.stack("shop").settings = impatient();
     rounds.move_proxy("none");
     rounds.stacks.remove("proxy");
     rounds.push();
@@ -206,7 +206,7 @@ fn a_renamed_stack_inherits_the_memory_of_its_site() {
     std::fs::remove_dir_all(rounds.host.sandbox.root().join("author/shop")).expect("the folder");
     let stack = rounds.stack("shop");
     (stack.folder, stack.entrypoint) = ("store".to_owned(), "wrong".to_owned());
-    stack.settings = with_wrong_labels();
+    stack.settings = impatient();
     rounds.deploy();
     assert_eq!(rounds.dead(), ["shop"]);
     is_lost(&rounds.host, "store");

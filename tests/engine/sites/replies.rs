@@ -3,15 +3,9 @@
 use serde_json::{Value, json};
 
 use super::host::{
-    Host, app, behind, impatient, plain_app, port_label, report, router, with, with_wrong_labels,
-    wrong_port,
+    Host, app, behind, impatient, plain_app, port_label, report, router, with, wrong_port,
 };
 use super::locks::Front;
-
-/// Traefik may keep an old route for seconds.
-fn soaked() -> Value {
-    json!({ "verify": { "soak": "10s" } })
-}
 
 fn with_rule(rule: &str) -> Value {
     with(&app("shop", 200), &format!("/labels/{}", router("shop", "rule")), rule)
@@ -73,7 +67,7 @@ fn a_rate_limit_does_not_hide_a_wrong_port() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let limit = [("ratelimit.average", "20"), ("ratelimit.period", "1m"), ("ratelimit.burst", "5")];
     host.keeps("shop", &with_middleware(&app("shop", 200), &limit), &Value::Null);
-    let settings = with(&soaked(), "/verify/timeout", "30s");
+    let settings = json!({ "verify": { "timeout": "30s" } });
     let message = host.undoes("shop", &with_middleware(&wrong_port("shop"), &limit), &settings);
     assert!(message.contains("(status 502)"), "{message}");
 }
@@ -82,7 +76,7 @@ fn a_rate_limit_does_not_hide_a_wrong_port() {
 fn a_second_429_keeps_the_change_and_calls_the_site_unchecked() {
     // A test whose proxy is not up yet may ask this one, so its site has a name that no other uses.
     let Some(host) = Host::with_traefik(&["busy"]) else { return };
-    host.keeps("busy", &app("busy", 429), &with(&soaked(), "/verify/timeout", "20s"));
+    host.keeps("busy", &app("busy", 429), &json!({ "verify": { "timeout": "20s" } }));
     host.has_told("busy.test is unchecked");
     let log = host.sandbox.docker(["logs", &host.id("proxy")]);
     assert_eq!(log.matches("HTTP/1.1\" 429 ").count(), 2, "{log}");
@@ -93,13 +87,17 @@ fn a_second_429_keeps_the_change_and_calls_the_site_unchecked() {
 fn a_typo_in_a_rule_removes_no_site() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     for rule in ["Host(`shop.test, www.test`)", "Host(`shop.test`) && PathPrefx(`/`)"] {
-        let message = host.undoes("shop", &with_rule(rule), &with_wrong_labels());
+        let message = host.undoes("shop", &with_rule(rule), &impatient());
         assert!(message.contains("shop.test answered before"), "{message}");
     }
     // A typo that has always been there holds nothing.
     let old_typo = format!("/labels/{}", router("other", "rule"));
     host.keeps("shop", &with(&app("shop", 200), &old_typo, "Host(`a b`)"), &Value::Null);
-    host.keeps("shop", &with(&with_rule("Host(`new.test`)"), &old_typo, "Host(`a b`)"), &soaked());
+    host.keeps(
+        "shop",
+        &with(&with_rule("Host(`new.test`)"), &old_typo, "Host(`a b`)"),
+        &Value::Null,
+    );
     host.has_told("the site shop.test was removed");
 }
 
@@ -110,11 +108,11 @@ fn the_notice_tells_of_a_catch_all_and_of_a_site_that_is_back() {
     home["labels"][router("home", "rule")] = json!("PathPrefix(`/`)");
     home["labels"][router("home", "priority")] = json!("1");
     host.keeps("home", &home, &Value::Null);
-    host.keeps("shop", &behind(&app("shop", 200), "shop", "misspelt"), &soaked());
+    host.keeps("shop", &behind(&app("shop", 200), "shop", "misspelt"), &Value::Null);
     host.has_told("the reply of shop.test has changed (before: status 200; now: status 302)");
 
     host.keeps("shop", &app("shop", 500), &json!({ "verify": { "sites": false } }));
-    host.keeps("shop", &app("shop", 200), &soaked());
+    host.keeps("shop", &app("shop", 200), &Value::Null);
     host.has_told("the reply of shop.test has changed (before: status 500; now: status 200)");
 }
 

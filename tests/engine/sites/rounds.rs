@@ -49,10 +49,9 @@ pub struct Rounds {
     network: Network,
 }
 
-/// The `x-renew` of a version that is to fail. A busy Traefik keeps an old route for seconds, so it
-/// has the default soak.
+/// The `x-renew` of a version that is to fail.
 pub fn doomed() -> Value {
-    json!({ "verify": { "timeout": "25s", "soak": "10s" } })
+    json!({ "verify": { "timeout": "25s" } })
 }
 
 impl Rounds {
@@ -80,7 +79,7 @@ impl Rounds {
         let mut rounds = Rounds { daemon: None, host, stacks, network };
         rounds.stacks.keys().for_each(|name| rounds.publish_good(name));
         rounds.push();
-        rounds.host.sync(0);
+        rounds.host.first_sync();
         apps.iter().for_each(|name| rounds.host.serves(name, 200));
         if runner == Runner::Daemon {
             rounds.daemon = Some(rounds.host.sandbox.start_renew(["run"]));

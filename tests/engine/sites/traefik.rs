@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{Host, app, impatient, port_label, report, router, with, with_wrong_labels};
+use super::host::{Host, app, impatient, port_label, report, router, with};
 
 #[test]
 fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
@@ -15,7 +15,7 @@ fn a_wrong_port_is_undone_until_a_commit_switches_the_check_off() {
         let header = format!("traefik.http.middlewares.SANDBOX.headers.customrequestheaders.A{n}");
         wrong["labels"][header] = "a secret".into();
     }
-    host.write("shop", &wrong, &with_wrong_labels());
+    host.write("shop", &wrong, &impatient());
     host.push();
     host.sandbox.renew(["plan"]).shows(&["must answer after the change", "shop.test"]);
     let message = host.is_undone("shop");
@@ -58,7 +58,7 @@ fn a_site_may_get_a_login_or_another_name_or_go() {
     let mut guarded =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "middlewares")), "login");
     guarded["labels"]["traefik.http.middlewares.login.basicauth.users"] = json!("ada:{SHA}x");
-    host.keeps("shop", &guarded, &json!({ "verify": { "soak": "10s" } }));
+    host.keeps("shop", &guarded, &Value::Null);
     host.has_told("the reply of shop.test has changed (before: status 200; now: status 401)");
     host.serves("shop", 401);
     host.sandbox.renew(["doctor"]).shows(&["may be unchecked", "a path that needs no login"]);

@@ -2,9 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::host::{
-    Host, app, impatient, report, router, with, with_script, with_wrong_labels, wrong_port,
-};
+use super::host::{Host, app, impatient, report, router, with, with_script, wrong_port};
 use crate::container::nas::Nas;
 
 #[test]
@@ -21,7 +19,7 @@ fn a_wrong_network_and_a_version_that_answers_only_500_are_undone() {
         exec busybox httpd -f -p $$a:8080 -h /etc/nginx";
     apart["entrypoint"] =
         json!(["sh", "-c", format!("echo >/etc/nginx/index.html; {only_on_edge}")]);
-    host.undoes("shop", &apart, &with_wrong_labels());
+    host.undoes("shop", &apart, &impatient());
     assert_eq!(host.status_of("https://shop.test/"), 200);
     let right = with(&apart, "/labels/traefik.docker.network", "SANDBOX-edge");
     assert_eq!(host.keeps("shop", &right, &Value::Null), "[]");
@@ -38,7 +36,7 @@ fn a_site_may_move_from_port_80_to_443() {
     host.keeps("shop", &on("http"), &Value::Null);
     host.has_told("shop.test no longer answers by https");
     host.serves("shop", 404);
-    host.undoes("shop", &on("nowhere"), &with_wrong_labels());
+    host.undoes("shop", &on("nowhere"), &impatient());
     assert_eq!(host.keeps("shop", &on("https"), &Value::Null), "[]");
     assert_eq!(host.status_of("https://shop.test/"), 200);
 }
@@ -48,7 +46,7 @@ fn a_typo_in_a_rule_does_not_pass_for_a_removed_site() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let typo =
         with(&app("shop", 200), &format!("/labels/{}", router("shop", "rule")), "Host(`shop.test)");
-    host.undoes("shop", &typo, &with_wrong_labels());
+    host.undoes("shop", &typo, &impatient());
     assert_eq!(host.status_of("https://shop.test/"), 200);
 }
 
@@ -202,7 +200,7 @@ fn the_answers_from_before_a_change_outlast_a_kill() {
     let Some(host) = Host::with_traefik(&["shop"]) else { return };
     let lost_socket = host.traefik(&["--providers.docker.endpoint=unix:///wrong.sock"]);
     for (name, bad) in [("shop", wrong_port("shop")), ("proxy", lost_socket)] {
-        host.write(name, &bad, &with(&with_wrong_labels(), "/verify/timeout", "15s"));
+        host.write(name, &bad, &json!({ "verify": { "timeout": "15s" } }));
         host.begin_change(name).kill_alone();
         host.is_undone(name);
         assert_eq!(host.status_of("https://shop.test/"), 200);
@@ -243,7 +241,7 @@ fn a_proxy_in_the_network_of_the_host_is_found() {
         .expect("keys")
         .retain(|key, _| !["ports", "networks", "dns"].contains(&&**key));
     assert_eq!(host.keeps("proxy", &proxy, &Value::Null), "[]");
-    host.undoes("lone", &wrong_port("lone"), &with_wrong_labels());
+    host.undoes("lone", &wrong_port("lone"), &impatient());
 }
 
 #[test]

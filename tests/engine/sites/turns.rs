@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::host::{Host, app, report, with, with_wrong_labels, wrong_port};
+use super::host::{Host, app, impatient, report, with, wrong_port};
 use super::rounds::{Network, PROXY, Rounds, Runner};
 use crate::support::{Program, Running, text, wait_for};
 
@@ -132,7 +132,7 @@ fn a_sidecar_of_the_proxy_excuses_no_app() {
     host.push();
     host.sync(0);
     write_proxy("2");
-    host.write("shop", &wrong_port("shop"), &with_wrong_labels());
+    host.write("shop", &wrong_port("shop"), &impatient());
     host.push();
     host.is_undone("shop");
 }

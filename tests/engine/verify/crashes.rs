@@ -198,7 +198,6 @@ impl Host {
     /// Has version 2 on probation, and `HOLDS`.
     fn with_held_runs() -> Option<Host> {
         let host = Host(host(&verify("60s", "2s"))?);
-        host.0.wait_for_older_engine();
         let command = json!(["sh", "-c", HOLDS, host.0.root()]);
         host.0.amend_config(|config| config["services"][0]["env_command"] = command);
         host.deploy(1);

@@ -182,7 +182,7 @@ impl History {
         let (number, right) = (self.next(), self.rounds.stacks[app].entrypoint.clone());
         let stack = self.rounds.stack(app);
         stack.entrypoint = format!("wrong{number}");
-        stack.settings = json!({ "verify": { "soak": "10s" } });
+        stack.settings = Value::Null;
         self.rounds.push();
         let sync = self.rounds.begin();
         self.rounds.host.await_wait_for(app);
