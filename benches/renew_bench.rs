@@ -37,6 +37,8 @@ mod memory;
 mod outage;
 #[path = "renew_bench/push.rs"]
 mod push;
+#[path = "renew_bench/remote.rs"]
+mod remote;
 #[path = "renew_bench/round.rs"]
 mod round;
 #[path = "renew_bench/schedules.rs"]

@@ -15,7 +15,8 @@ use crate::change::{STACK, until_answered};
 use crate::hook::{self, MORE};
 use crate::host::{Host, by_hand, path};
 use crate::idle::Memory;
-use crate::support::{GitServer, free_address, wait_for};
+use crate::remote;
+use crate::support::{free_address, wait_for};
 use crate::table::{Figure, Table};
 
 const STACKS: usize = 40;
@@ -25,7 +26,7 @@ const BUDGET: f64 = 1.5;
 
 pub fn measure(table: &mut Table) {
     let Some(mut host) = Host::open(STACKS, 1) else { return };
-    host.server = GitServer::over_http(&host.sandbox);
+    host.server = remote::over_http(&host.sandbox);
     let sandbox = &host.sandbox;
     let idle = json!({ "image": "IMAGES/web:1", "network_mode": "bridge", "scale": UNRELATED });
     let crowd = json!({ "name": "SANDBOX-crowd", "services": { "idle": idle } });

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::host::{Host, fetch_time};
 use crate::table::{Figure, Table};
-use crate::{cpu, idle, watch};
+use crate::{cpu, idle, remote, watch};
 
 /// The time for which the daemon is measured.
 const WATCHED_S: u32 = 30;
@@ -63,10 +63,16 @@ pub fn start(host: &Host, stacks: usize, period_s: u32) {
 
 /// Adds the figures of a settled host. Returns the processor time of a round and of a sync.
 fn rounds(table: &mut Table, host: &Host, period_s: u32) -> [Duration; 2] {
-    let Host { sandbox, server } = host;
+    let sandbox = &host.sandbox;
     let (daemon, engine) = (sandbox.start_renew(["run"]), cpu::engine(&sandbox.engine_socket()));
-    let read =
-        || (cpu::of(daemon.pid()), cpu::of(engine), server.requests(), idle::wakes(daemon.pid()));
+    let read = || {
+        (
+            cpu::of(daemon.pid()),
+            cpu::of(engine),
+            remote::requests(sandbox),
+            idle::wakes(daemon.pid()),
+        )
+    };
     // Both readings fall between two rounds.
     sleep(Duration::from_millis(1_600) * period_s);
     let before = read();

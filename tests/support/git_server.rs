@@ -1,10 +1,9 @@
 //! A real git server for a sandbox's remote, and a link to it that counts bytes, is slow or breaks.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -13,13 +12,11 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::needs::find_program;
-use super::{Sandbox, free_address, wait_for};
+use super::{Sandbox, free_address};
 
 /// Ends when dropped.
 pub struct GitServer {
     child: Child,
-    log: PathBuf,
     port: u16,
 }
 
@@ -39,7 +36,7 @@ impl GitServer {
             .stderr(File::create(&log).expect("a log"))
             .spawn()
             .expect("git daemon");
-        let server = GitServer { child, log, port };
+        let server = GitServer::of(child, port);
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             sleep(Duration::from_millis(20));
         }
@@ -47,32 +44,9 @@ impl GitServer {
         server
     }
 
-    /// Like [`GitServer::start`], with `git http-backend` behind a web server. It has no link, and counts no requests.
-    pub fn over_http(sandbox: &Sandbox) -> GitServer {
-        let (address, base) = (free_address(), sandbox.root());
-        let git = find_program("git").expect("git");
-        let (root, git) = (base.display(), git.display());
-        let backend = format!(
-            "#!/bin/sh\nGIT_PROJECT_ROOT='{root}' GIT_HTTP_EXPORT_ALL=1 exec '{git}' http-backend\n"
-        );
-        fs::create_dir_all(base.join("www/cgi-bin")).expect("a folder");
-        sandbox.write("www/cgi-bin/git", &backend);
-        let mode = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(base.join("www/cgi-bin/git"), mode).expect("a mode");
-        let log = base.join("httpd.log");
-        let child = Command::new("busybox")
-            .args(["httpd", "-f", "-p", &address.to_string(), "-h"])
-            .arg(base.join("www"))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(File::create(&log).expect("a log"))
-            .spawn()
-            .expect("httpd");
-        let server = GitServer { child, log, port: address.port() };
-        wait_for("the web server", 300, || TcpStream::connect(address).ok());
-        let url = format!("http://{address}/cgi-bin/git/remote.git");
-        sandbox.git(&sandbox.host, &["remote", "set-url", "origin", &url]);
-        server
+    /// Takes over a server that has been started on this `port`.
+    pub fn of(child: Child, port: u16) -> GitServer {
+        GitServer { child, port }
     }
 
     /// Makes the host's checkout follow the remote through a new link.
@@ -93,12 +67,6 @@ impl GitServer {
             }
         });
         link
-    }
-
-    /// The number of requests so far.
-    pub fn requests(&self) -> u32 {
-        let log = fs::read_to_string(&self.log).expect("the log");
-        log.matches("Request upload-pack").count().try_into().expect("a small number")
     }
 }
 

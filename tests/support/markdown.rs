@@ -21,6 +21,7 @@ pub struct Block {
     /// The anchor of its heading and its number below that, such as `deploy-it.1`.
     pub name: String,
     /// The word after the opening fence.
+    #[allow(dead_code, reason = "only tests/repo, which shares this file, asks for it")]
     pub language: String,
     /// The lines between the fences.
     pub code: String,
