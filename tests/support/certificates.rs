@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use rustls::NamedGroup;
 use rustls::crypto::CryptoProvider;
 
 use super::run;
@@ -24,5 +25,8 @@ pub fn certificates(dir: &Path, address: &str) {
 
 #[expect(deprecated, reason = "its successor aws-lc would be a second library in C to build")]
 pub fn ciphers() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    let mut provider = rustls::crypto::ring::default_provider();
+    // As in renew's own client. A greeting with a key of P-384 would cost the server ten times as much.
+    provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
+    Arc::new(provider)
 }

@@ -112,7 +112,8 @@ fn intercept(sandbox: &Sandbox, code: &str, key: KeyPair) -> (Output, Option<Val
 fn a_machine_in_the_middle_is_refused_even_with_the_key_of_the_host() {
     let Some((sandbox, _daemon)) = unenrolled() else { return };
     let code = sandbox.invite(&[], &[]);
-    let (output, read) = intercept(&sandbox, &code, KeyPair::generate().expect("a key"));
+    let (output, read) =
+        intercept(&sandbox, &code, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key"));
     output.fails_with("lacks the key");
     assert_eq!(read, None);
 

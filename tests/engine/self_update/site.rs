@@ -31,7 +31,9 @@ pub fn patched(major: u32) -> PathBuf {
     let _turn = TURN.lock();
     // `RENEW` may name another binary than in the last run.
     let origin = &digest(binary().as_os_str().as_encoded_bytes())[7..15];
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("renew-{major}-{origin}"));
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(origin);
+    fs::create_dir_all(&folder).expect("a folder");
+    let path = folder.join(format!("renew-{major}"));
     let script = r#"[ "$2" -nt "$1" ] || {
         strip -o "$2.$$" "$1"; LC_ALL=C sed -i "s/$3/$4/g" "$2.$$"; mv "$2.$$" "$2"; }"#;
     let mut shell = Command::new("sh");
