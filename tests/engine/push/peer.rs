@@ -119,7 +119,7 @@ fn send(stream: &mut impl Write, head: &str, document: &Value) -> io::Result<()>
 }
 
 /// Reads the first line and the document of one message.
-fn receive(stream: &mut BufReader<impl Read>) -> io::Result<(String, Value)> {
+fn receive(stream: &mut BufReader<impl Read + Write>) -> io::Result<(String, Value)> {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         if stream.read_line(&mut head)? == 0 {
@@ -127,6 +127,9 @@ fn receive(stream: &mut BufReader<impl Read>) -> io::Result<(String, Value)> {
         }
     }
     let fields = head.to_lowercase();
+    if fields.contains("expect: 100-continue") {
+        stream.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
+    }
     let length = fields.lines().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.expect("a length").parse().expect("a number")];
     stream.read_exact(&mut body)?;
