@@ -1,13 +1,5 @@
 //! renew keeps the docker compose stacks of one host in step with a git repository.
 //!
-//! renew is made to be used as a command, and its modules are public for the binary, the tests and
-//! the benchmarks. Still, a Rust program that compiles against one release compiles against every
-//! later one. No exported item is removed, renamed or retyped, and a type that a program can write
-//! or match in full gains no field or variant.
-//!
-//! New features are not exported, so the library can do less than the command. A cause that came
-//! later arrives as [`problem::Cause::Unknown`] with its key. The wording of messages may change.
-//!
 //! `docs/internals/architecture.md` lists the layers. Imports only point down that list, which
 //! `tests/repo/tidy/imports.rs` checks.
 
