@@ -33,7 +33,7 @@ demo:
 
 ## Runs every test that needs no docker engine, except the slow `endless`.
 unit:
-	SHARD= $(SUPERVISED) --lib --test local --test repo
+	SHARD= $(SUPERVISED) --lib --test local --test fuzz --test repo
 
 ## Runs `unit` and `test-features`: five minutes on two cores, once compiled.
 ## It names the tests that cannot run here; RENEW_ENGINE_TIER=required fails them.
@@ -73,7 +73,7 @@ test-features: build-engine-tests
 test-rest: setup-rest build-engine-tests $(if $(filter-out 1/%,$(SHARD)),,test-api)
 	@RENEW_ENGINE_TIER=required RENEW_TIERS=rest $(SUPERVISED) --test engine
 
-## Tests the library's clients on a real engine and registry. It is part of `test-rest`.
+## Tests the clients on a real engine and registry. It is part of `test-rest`.
 test-api: setup-test
 	@SHARD= RENEW_ENGINE_TIER=required $(SUPERVISED) --test api
 
@@ -83,8 +83,8 @@ thorough: setup build-engine-tests $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endl
 	RENEW_ENGINE_TIER=required RENEW_TIERS=thorough $(SUPERVISED) --test engine -- $(TESTS)
 
 ## Runs what `test`, `test-rest` and `thorough` have of one folder, as root:
-## FOLDER=git selects src/git, tests/local/git and tests/engine/git.
-test-folder: export RENEW_FOLDER = $(subst /,::,$(patsubst src/%,%,$(patsubst tests/local/%,%,$(FOLDER_PATH:tests/engine/%=%))))
+## FOLDER=git selects src/clients/git, tests/local/git and tests/engine/git.
+test-folder: export RENEW_FOLDER = $(subst /,::,$(shell echo $(FOLDER_PATH) | sed -E 's,^(tests/(local|engine)|src(/(base|core|clients|stacks|reconcile))?)/,,'))
 test-folder: FOLDER_PATH = $(or $(FOLDER:%/=%),$(error name a folder, as in FOLDER=git))
 test-folder: setup build-engine-tests
 	RENEW_ENGINE_TIER=required RENEW_TIERS='features rest thorough' $(SUPERVISED) --lib --test local --test engine
@@ -152,8 +152,8 @@ soak: setup-rest build-engine-tests
 ## Fuzzes the parsers of untrusted input for a minute. SECONDS=600 runs longer,
 ## SEED=7 tries other inputs, and PARSER=manifest selects a parser.
 fuzz:
-	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) $(CARGO_TEST) --lib \
-		-- --exact fuzz::runner::parsers_accept_or_reject_any_input --nocapture
+	env SEED=$(or $(SEED),1) SECONDS=$(or $(SECONDS),60) PARSER=$(PARSER) $(CARGO_TEST) --test fuzz \
+		-- --exact runner::parsers_accept_or_reject_any_input --nocapture
 
 ## Runs the engine tests on several engines and compose plugins, as root:
 ## 45 minutes for each pair on two cores. MATRIX="28.5 20.10/2.40" selects some.
@@ -207,7 +207,7 @@ picture-page: setup build-engine-tests
 
 ## Compiles the tests of `test` and `test-rest`.
 build-tests:
-	$(CARGO_TEST) --no-run --lib --test local --test repo --test api --test engine
+	$(CARGO_TEST) --no-run --lib --test local --test fuzz --test repo --test api --test engine
 
 ## Compiles the engine tests, and the binary that they run unless RENEW=PATH names one.
 # One command for both, so that the binary has the features that it has in all other tests.

@@ -1,4 +1,4 @@
-//! The library's engine and registry clients against a real engine and registry, without the renew
+//! The engine and registry clients against a real engine and registry, without the renew
 //! binary. They stand here because `tests/engine` imports nothing of the product. `make test-rest` runs
 //! them.
 
@@ -10,8 +10,6 @@
     reason = "tests use files directly, and fail by panicking"
 )]
 
-#[path = "support/needs.rs"]
-mod needs;
 #[path = "support/port.rs"]
 mod port;
 
@@ -23,16 +21,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use renew::docker::credentials::{Credentials, CredentialsError, Keychain, RegistryAuth};
-use renew::docker::engine::{
+use renew_base::sys::env;
+use renew_base::sys::exec::{Cancel, Done, Exec, Job, SystemExec};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::docker::credentials::{Credentials, CredentialsError, Keychain, RegistryAuth};
+use renew_clients::docker::engine::{
     ContainerId, Engine, EngineError, HealthStatus, Image, ImagePull, InsecureRegistries,
     PullFailure, PullProgress, RestartPolicy, State,
 };
-use renew::docker::reference::{Named, Reference};
-use renew::docker::registry::{RegistryClient, RegistryConfig, RegistryError};
-use renew::sys::clock::{Clock, SystemClock};
-use renew::sys::env;
-use renew::sys::exec::{Cancel, Done, Exec, Job, SystemExec};
+use renew_clients::docker::reference::{Named, Reference};
+use renew_clients::docker::registry::{RegistryClient, RegistryConfig, RegistryError};
+use renew_test_kit::needs;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const STALL: Duration = Duration::from_secs(30);

@@ -12,11 +12,11 @@ use std::thread;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use renew::config;
 use renew::daemon::{self, JobResult, JobRunner, Message, RunJob, Setup};
-use renew::problem::{Cause, Problem};
-use renew::reconcile::Report;
-use renew::sys::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::Clock;
+use renew_core::config;
+use renew_reconcile::Report;
 
 const TICKS: u64 = 100_000;
 /// The number of ticks after which memory must not grow.

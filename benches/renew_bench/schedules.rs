@@ -6,8 +6,8 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use chrono::{DateTime, Local, TimeDelta, TimeZone, Utc};
-use renew::decide::schedule::agenda::Agenda;
-use renew::decide::schedule::{Moment, Schedule};
+use renew_core::decide::timing::schedule::agenda::Agenda;
+use renew_core::decide::timing::schedule::{Moment, Schedule};
 
 use crate::table::{Table, timed};
 

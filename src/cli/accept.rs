@@ -7,13 +7,13 @@ use super::common::audit::Actor;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::signals::Signals;
 use super::common::{load, next_command, verb};
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Danger, DangerKind};
-use crate::problem::Problem;
-use crate::reconcile::{self, Accepted};
-use crate::secrets::hide;
-use crate::sys::threads::stop::Stop;
+use renew_base::problem::Problem;
+use renew_base::secrets::hide;
+use renew_base::sys::threads::stop::Stop;
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Danger, DangerKind};
+use renew_reconcile::Accepted;
 
 /// The `accept` command.
 pub(super) const COMMAND: Command = Command {
@@ -133,7 +133,7 @@ fn accept(
     verb::with_incoming(file, names, stop, |clients, request, services| {
         for (name, service) in names.iter().zip(services) {
             let Accepted { now, before, forgotten } =
-                match reconcile::accept(clients, request, service) {
+                match renew_reconcile::accept(clients, request, service) {
                     Ok(accepted) => accepted,
                     Err(problem) => {
                         problems.push(problem);

@@ -7,12 +7,11 @@ use super::common::audit::Actor;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::signals::Signals;
 use super::common::{load, next_command, verb};
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
-use crate::problem::Problem;
-use crate::reconcile;
-use crate::state::record::approvals::ApprovalRequest;
-use crate::sys::threads::stop::Stop;
+use renew_base::problem::Problem;
+use renew_base::sys::threads::stop::Stop;
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::record::approvals::ApprovalRequest;
 
 /// The `approve` command.
 pub(super) const COMMAND: Command = Command {
@@ -92,7 +91,7 @@ fn approve(
 ) -> Result<Vec<ApprovedPart>, Vec<Problem>> {
     let (approved, usable) =
         verb::with_incoming(file, &[name.to_owned()], stop, |clients, request, services| {
-            reconcile::approve(clients, request, services[0], id, &actor.name())
+            renew_reconcile::approve(clients, request, services[0], id, &actor.name())
         })?;
     if let Some(ApprovalRequest { id, changes, .. }) = &approved {
         actor.record(

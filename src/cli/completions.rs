@@ -3,7 +3,7 @@
 
 use super::common::command::{Args, Command, Flag, GLOBAL_OPTIONS, Operands, SERVICE, Task, Usage};
 use super::printing::{help, output};
-use crate::config::ConfigFile;
+use renew_core::config::ConfigFile;
 
 /// The `completions` command.
 pub(super) const COMMAND: Command = Command {

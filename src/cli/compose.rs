@@ -7,15 +7,15 @@ use super::common::clients::clients;
 use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::common::load;
 use super::printing::output;
-use crate::config::{Config, ConfigFile, Service};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::ByHand;
-use crate::secrets::SecretScope;
-use crate::state::{Record, StateDir};
-use crate::sys;
-use crate::sys::exec::attached;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::SecretScope;
+use renew_base::sys;
+use renew_base::sys::exec::attached;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::{Config, ConfigFile, Service};
+use renew_core::state::{Record, StateDir};
+use renew_reconcile::ByHand;
 
 /// The `compose` command.
 pub(super) const COMMAND: Command = Command {

@@ -8,12 +8,12 @@ use super::common::load::UsableConfig;
 use super::common::{audit, load, verb};
 use super::pause::change_pauses;
 use super::restore::COPY;
-use crate::config::ConfigFile;
-use crate::problem::Problem;
-use crate::reconcile::{self, bytes};
 use crate::status::SnapshotPart;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Problem;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::ConfigFile;
+use renew_reconcile::bytes;
 
 /// The `discard` command.
 pub(super) const COMMAND: Command = Command {
@@ -63,7 +63,7 @@ fn discard(usable: &UsableConfig, name: &str, copy: Option<&str>) -> Result<Disc
     }
     let clock = SystemClock::default();
     let clients = clients(&clock, &usable.config, Stop::default());
-    let deleted = reconcile::discard(&clients, &usable.config, name, copy)?;
+    let deleted = renew_reconcile::discard(&clients, &usable.config, name, copy)?;
     for copy in &deleted {
         audit::record(&usable.config, "discard", name, &copy.path.display().to_string());
     }

@@ -12,12 +12,11 @@ use super::printing::diagnostics::HOW_TO_SILENCE;
 use super::printing::group::{Detail, Item, Line, by_cause};
 use super::printing::output;
 use super::printing::screen::{Screen, Tone};
-use crate::config::checks::risks;
-use crate::config::value::warning;
-use crate::config::{ConfigFile, SYSTEM_FILE};
 use crate::doctor::{self, Finding, Severity};
-use crate::reconcile;
-use crate::sys::time::clock::SystemClock;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::checks::risks;
+use renew_core::config::value::warning;
+use renew_core::config::{ConfigFile, SYSTEM_FILE};
 
 /// The `doctor` command.
 pub(super) const COMMAND: Command = Command {
@@ -145,7 +144,7 @@ fn examine(file: Option<&ConfigFile>, signals: &Signals, report: &mut dyn FnMut(
         Some(config) => clients(&clock, config, stop),
         None => default_clients(&clock, stop),
     };
-    let config = config.map(|config| reconcile::with_incoming_folders(&clients, config));
+    let config = config.map(|config| renew_reconcile::with_incoming_folders(&clients, config));
     doctor::examine(&clients, config.as_ref(), report);
 }
 

@@ -12,14 +12,14 @@ use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::printing::output;
 use super::printing::untrusted_text::one_line;
 use super::push::results::fail;
-use crate::problem::Problem;
 use crate::push::invitation::InvitationCode;
 use crate::push::pki::trust::is_name;
 use crate::push::sender::enrolment::{self, NewHost};
 use crate::push::sender::fleet::{Fleet, FleetDir};
 use crate::push::sender::link::{HostAddress, is_host};
 use crate::push::sender::upkeep::{for_each_host, gather, tell};
-use crate::sys::env;
+use renew_base::problem::Problem;
+use renew_base::sys::env;
 
 /// The `fleet` command.
 pub(super) const COMMAND: Command = Command {

@@ -3,9 +3,8 @@
 use super::common::audit;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
-use crate::config::ConfigFile;
-use crate::reconcile;
-use crate::state::{OrderStage, StateDir};
+use renew_core::config::ConfigFile;
+use renew_core::state::{OrderStage, StateDir};
 
 /// The `follow` command.
 pub(super) const COMMAND: Command = Command {
@@ -36,7 +35,7 @@ Example:
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Forward, |config, name| {
         let order = StateDir::at(&config.state_dir).record(name)?.order;
-        let Some(hold) = reconcile::follow(config, name)? else {
+        let Some(hold) = renew_reconcile::follow(config, name)? else {
             return Ok("was not held".to_owned());
         };
         audit::record(config, "follow", name, "");

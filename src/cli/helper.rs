@@ -9,15 +9,15 @@ use super::common::{clients, load, notices};
 use super::printing::logging::{self, FinalTable};
 use super::printing::output::{EXIT_SETUP, print_text};
 use super::sync::{self, SyncArgs};
-use crate::config::{Config, ConfigFile};
 use crate::daemon;
-use crate::problem::Problem;
-use crate::reconcile::{HELPER_FLAG, HelperTask};
-use crate::state::runs::last_run::Runner;
-use crate::state::self_update::helper::SkippedDelays;
-use crate::sys::container;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::state::runs::last_run::Runner;
+use renew_core::state::self_update::helper::SkippedDelays;
+use renew_reconcile::{HELPER_FLAG, HelperTask};
 
 const TRIGGER_POLL_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -10,15 +10,15 @@ use super::printing::screen::Screen;
 use super::printing::table::Table;
 use super::printing::untrusted_text::one_line;
 use super::printing::{last_output, output, releases};
-use crate::config::value::name::ServiceName;
-use crate::config::{Config, ConfigFile};
-use crate::problem::Problem;
-use crate::stacks::source::target::short;
-use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
-use crate::state::snapshots::without_commands;
-use crate::state::{History, StateDir, known_services};
 use crate::status::KeptRelease;
 use crate::status::time::minute;
+use renew_base::problem::Problem;
+use renew_core::config::value::name::ServiceName;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::state::history::{HistoryEntry, PastAction, StoredProblem};
+use renew_core::state::snapshots::without_commands;
+use renew_core::state::{History, StateDir, known_services};
+use renew_stacks::source::target::short;
 
 /// The `history` command.
 pub(super) const COMMAND: Command = Command {
@@ -256,8 +256,8 @@ pub fn images(done: &PastAction) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::images;
-    use crate::decide::plan::BACK;
-    use crate::state::history::{ImageChange, PastAction};
+    use renew_core::decide::plan::BACK;
+    use renew_core::state::history::{ImageChange, PastAction};
 
     #[test]
     fn an_image_is_another_one_or_moved_or_came_back() {

@@ -7,15 +7,15 @@ use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::common::signals::Signals;
 use super::printing::output;
 use super::printing::screen::Screen;
-use crate::clients::Clients;
-use crate::config::ConfigFile;
 use crate::doctor;
-use crate::git::redact;
 use crate::init::{self, CloneRequest, Draft, Earlier, Keys, OwnStack, Selection};
-use crate::problem::Problem;
-use crate::sys;
-use crate::sys::time::clock::SystemClock;
-use crate::text::sanitize::shell_word;
+use renew_base::problem::Problem;
+use renew_base::sys;
+use renew_base::sys::time::clock::SystemClock;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::connections::Clients;
+use renew_clients::git::redact;
+use renew_core::config::ConfigFile;
 
 /// The `init` command.
 pub(super) const COMMAND: Command = Command {

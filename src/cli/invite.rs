@@ -7,15 +7,15 @@ use chrono::TimeDelta;
 use super::common::command::{Args, Command, Flag, Operands, Task, Usage};
 use super::common::{audit, load};
 use super::printing::output;
-use crate::config::value::duration;
-use crate::config::{Config, ConfigFile};
-use crate::problem::{Cause, Problem};
 use crate::push::host::keys::HostKeys;
 use crate::push::pki::trust::{FleetRole, name_in};
-use crate::state::StateDir;
 use crate::status::time::minute;
-use crate::sys::env::hostname;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::env::hostname;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::value::duration;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::state::StateDir;
 
 /// The `invite` command.
 pub(super) const COMMAND: Command = Command {

@@ -6,13 +6,13 @@ use std::io::{self, IsTerminal, Write};
 use lexopt::{Arg, Parser};
 
 use super::common::command::Command;
-use crate::config::{ConfigFile, last_good};
-use crate::problem::Problem;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::Installed;
-use crate::sys::{container, env};
 use crate::update::process::{Package, SLOT_VARIABLE, own_version};
 use crate::update::start::{self, StartKind};
+use renew_base::problem::Problem;
+use renew_base::sys::{container, env};
+use renew_core::config::{ConfigFile, last_good};
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::Installed;
 
 /// Replaces this process with the binary of a slot. Returns if the package is the one to run.
 pub fn launch(commands: &[Command]) {

@@ -8,16 +8,16 @@ use super::common::signals::Signals;
 use super::common::{audit, load};
 use super::printing::output;
 use super::printing::screen::Screen;
-use crate::config::{Config, ConfigFile};
 use crate::doctor::{self, Host};
-use crate::events::{self, Event};
-use crate::problem::Problem;
-use crate::reconcile::{self, Handback};
-use crate::state::{DataCopy, Pause, StateDir};
-use crate::sys::container;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::text::sanitize;
-use crate::text::size::bytes;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_base::text::sanitize;
+use renew_base::text::size::bytes;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::events::{self, Event};
+use renew_core::state::{DataCopy, Pause, StateDir};
+use renew_reconcile::Handback;
 
 /// The `leave` command.
 pub(super) const COMMAND: Command = Command {
@@ -64,7 +64,7 @@ fn leave(config: &Config, name: Option<&str>, signals: &Signals) -> Result<Strin
     let pause = Pause::new(clock.now(), None, Some("given back by `renew leave`".to_owned()));
     let state = StateDir::at(&config.state_dir);
     let mut copies = copies_by_service(&state);
-    let stacks = reconcile::leave(&clients, config, only, runner.as_ref().map(|_| &pause))?;
+    let stacks = renew_reconcile::leave(&clients, config, only, runner.as_ref().map(|_| &pause))?;
     let recorded = state.recorded();
     copies.retain(|service, _| !recorded.contains(service));
     if config.state_dir.exists() {

@@ -4,8 +4,8 @@ use super::common::command::{Command, Operands, Task};
 use super::common::load;
 use super::printing::output;
 use super::status;
-use crate::config::ConfigFile;
 use crate::status::metrics;
+use renew_core::config::ConfigFile;
 
 /// The `metrics` command.
 pub(super) const COMMAND: Command = Command {

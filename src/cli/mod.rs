@@ -48,10 +48,10 @@ use common::command::{Command, Usage};
 use printing::logging::FinalTable;
 use printing::output::{EXIT_USAGE, exit_after};
 
-use crate::config::{ConfigFile, hints};
-use crate::sys;
 use common::{args, clients, notices, state_use};
 use printing::{help, logging, output};
+use renew_base::sys;
+use renew_core::config::{ConfigFile, hints};
 
 /// All commands. The first one is the default. `renew --help` keeps their order within each task.
 const COMMANDS: &[Command] = &[

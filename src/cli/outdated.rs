@@ -11,12 +11,11 @@ use super::printing::output;
 use super::printing::screen::Screen;
 use super::printing::table::Table;
 use super::printing::untrusted_text::one_line;
-use crate::config::ConfigFile;
-use crate::problem::Problem;
-use crate::reconcile;
-use crate::state::history::ProblemSince;
-use crate::state::outdated::{CountedReport, TagReport, TagState};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::Problem;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::state::history::ProblemSince;
+use renew_core::state::outdated::{CountedReport, TagReport, TagState};
 
 /// The `outdated` command.
 pub(super) const COMMAND: Command = Command {
@@ -83,7 +82,7 @@ fn find(
     let usable = load::load(file)?;
     let (clients, mut line) =
         (clients(clock, &usable.config, signals.stop.clone()), LiveLine::default());
-    let config = &reconcile::with_incoming_folders(&clients, usable.config.clone());
+    let config = &renew_reconcile::with_incoming_folders(&clients, usable.config.clone());
     for name in names {
         load::service(config, name).map_err(|problem| usable.errors_and(problem))?;
     }
@@ -94,7 +93,7 @@ fn find(
     };
     let services = load::selected(config, names);
     let (report, fetch_error) =
-        reconcile::find_outdated(&clients, config, &services, &mut progress)
+        renew_reconcile::find_outdated(&clients, config, &services, &mut progress)
             .map_err(|problem| usable.errors_and(problem))?;
     Ok((report, usable.file_errors.iter().cloned().chain(fetch_error).collect()))
 }

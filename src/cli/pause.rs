@@ -12,14 +12,14 @@ use super::common::command::{
 };
 use super::common::load::UsableConfig;
 use super::common::{load, verb};
-use crate::config::ConfigFile;
-use crate::config::value::duration;
-use crate::events::PAUSE;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::pause_in_words;
-use crate::state::{Pause, StateDir, pause};
 use crate::status::PausePart;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::config::value::duration;
+use renew_core::events::PAUSE;
+use renew_core::state::{Pause, StateDir, pause};
+use renew_reconcile::pause_in_words;
 
 /// The `pause` command.
 pub(super) const COMMAND: Command = Command {

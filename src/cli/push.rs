@@ -20,9 +20,6 @@ use super::pause::{FOR, REASON};
 use super::printing::output;
 use super::printing::untrusted_text::one_line;
 use super::unlock::HOLDER;
-use crate::config::value::duration;
-use crate::git::push::outgoing::LocalRepository;
-use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::trust::is_name;
 use crate::push::protocol::{FollowRequest, Remedy, RollbackRequest};
@@ -30,14 +27,17 @@ use crate::push::sender::delivery::{Errand, Shipment};
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::rollout::{HostChoice, Rollout};
 use crate::push::sender::upkeep::{FleetMember, HOSTS_AT_ONCE_MAX, RosterGap, gather};
-use crate::reconcile::bytes;
-use crate::stacks::source::target::short;
-use crate::sys::disk::temp;
-use crate::sys::env;
-use crate::sys::exec::SystemExec;
-use crate::sys::sha256::hex;
-use crate::sys::threads::mutex::locked;
 use flags::{BATCH, COMMIT, DRY_RUN, EXCEPT, EXIT_CODE, INCLUDE_SELF, PLAN, TIMEOUT, TO};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::temp;
+use renew_base::sys::env;
+use renew_base::sys::exec::SystemExec;
+use renew_base::sys::sha256::hex;
+use renew_base::sys::threads::mutex::locked;
+use renew_clients::git::push::outgoing::LocalRepository;
+use renew_core::config::value::duration;
+use renew_reconcile::bytes;
+use renew_stacks::source::target::short;
 
 /// The `push` command.
 pub(super) const COMMAND: Command = Command {

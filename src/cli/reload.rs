@@ -3,9 +3,9 @@
 use super::common::command::{Command, Operands, Task};
 use super::common::load;
 use super::printing::output;
-use crate::config::ConfigFile;
 use crate::control;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_core::config::ConfigFile;
 
 /// The `reload` command.
 pub(super) const COMMAND: Command = Command {

@@ -4,12 +4,11 @@ use super::common::audit;
 use super::common::clients::clients;
 use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
-use crate::reconcile;
 use crate::status::time::{ago, minute};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
 
 /// The `restore` command.
 pub(super) const COMMAND: Command = Command {
@@ -50,7 +49,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Back, |config, name| {
         let (clients, now) = (clients(&clock, config, Stop::default()), clock.now());
         let (order, parts) =
-            reconcile::restore(&clients, config, name, args.value(COPY).as_deref(), now)?;
+            renew_reconcile::restore(&clients, config, name, args.value(COPY).as_deref(), now)?;
         let at = parts.first().map_or(now, |copy| copy.set_aside_at().unwrap_or(copy.taken));
         let text = format!(
             "to the data of {} ({}), with release {}",

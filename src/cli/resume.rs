@@ -8,11 +8,11 @@ use super::common::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, 
 use super::common::load::UsableConfig;
 use super::common::{load, next_command, verb};
 use super::pause::change_pauses;
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
-use crate::problem::Problem;
-use crate::state::pause;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::Problem;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::pause;
 
 /// The `resume` command.
 pub(super) const COMMAND: Command = Command {

@@ -4,10 +4,9 @@ use super::common::audit::Actor;
 use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
 use super::self_update;
-use crate::config::{Config, ConfigFile};
-use crate::problem::Problem;
-use crate::reconcile;
-use crate::state::StateDir;
+use renew_base::problem::Problem;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::state::StateDir;
 
 /// The `retry` command.
 pub(super) const COMMAND: Command = Command {
@@ -51,7 +50,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 /// Lifts the quarantine and the hold, and says what that means.
 pub fn lift(config: &Config, name: &str, actor: Actor<'_>) -> Result<String, Problem> {
     let hold = StateDir::at(&config.state_dir).record(name)?.hold;
-    let lifted = reconcile::retry(config, name)?;
+    let lifted = renew_reconcile::retry(config, name)?;
     actor.record(config, "retry", Some(name), "");
     let ended =
         hold.map(|it| format!("no longer held on release {}, as after `follow`; ", it.release));

@@ -5,14 +5,13 @@ use super::common::clients::clients;
 use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
 use super::printing::untrusted_text::one_line;
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
-use crate::reconcile;
-use crate::stacks::source::target::short;
-use crate::state::DataCopy;
 use crate::status::time::{ago, minute};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::DataCopy;
+use renew_stacks::source::target::short;
 
 /// The `rollback` command.
 pub(super) const COMMAND: Command = Command {
@@ -66,9 +65,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Back, |config, name| {
         let (release, copies) = if args.has(WITH_DATA) {
             let clients = clients(&clock, config, Stop::default());
-            reconcile::rollback_with_data(&clients, config, name, to, now)?
+            renew_reconcile::rollback_with_data(&clients, config, name, to, now)?
         } else {
-            (reconcile::rollback(config, name, to, now)?, Vec::new())
+            (renew_reconcile::rollback(config, name, to, now)?, Vec::new())
         };
         let (id, commit) = (release.id, short(&release.commit));
         let data = copies.first().map_or_else(String::new, |DataCopy { taken, .. }| {

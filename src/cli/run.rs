@@ -15,23 +15,22 @@ use super::printing::group::Detail;
 use super::printing::{diagnostics, logging, output};
 use super::self_update;
 use super::sync::{self, SyncArgs};
-use crate::clients::Clients;
-use crate::clients::freshness::Sharing;
-use crate::clients::process_cache::ProcessCache;
-use crate::config::value::duration;
-use crate::config::{self, Config, ConfigFile, Loaded};
 use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Succession};
-use crate::decide::timing::scheduler::{Trigger, WaitReason, Wakeup};
-use crate::events::{self, Event};
-use crate::problem::{Cause, Problem};
-use crate::reconcile;
-use crate::reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
-use crate::state::runs::last_run::Runner;
-use crate::sys::disk::temp::sweep_shared;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::sys::time::zone;
 use crate::update::process::Package;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::temp::sweep_shared;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::zone;
+use renew_clients::connections::Clients;
+use renew_clients::connections::freshness::Sharing;
+use renew_clients::connections::process_cache::ProcessCache;
+use renew_core::config::value::duration;
+use renew_core::config::{self, Config, ConfigFile, Loaded};
+use renew_core::decide::timing::scheduler::{Trigger, WaitReason, Wakeup};
+use renew_core::events::{self, Event};
+use renew_core::state::runs::last_run::Runner;
+use renew_reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
 
 /// The `run` command.
 pub(super) const COMMAND: Command = Command {
@@ -172,11 +171,12 @@ fn start_daemon(
         inbox,
     };
     let poll = |config: &Config| {
-        let sight = reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
+        let sight = renew_reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
         sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
     };
-    let watch_sites =
-        |config: &Config| reconcile::watch_sites(&clients(&CLOCK, config, Stop::default()), config);
+    let watch_sites = |config: &Config| {
+        renew_reconcile::watch_sites(&clients(&CLOCK, config, Stop::default()), config)
+    };
     let ended = daemon::run_with(setup, poll, Arc::new(listen), check_tags, watch_sites);
     download.end();
     ended.map_err(|problem| {
@@ -191,8 +191,8 @@ fn start_daemon(
 fn check_tags(config: &Config, stop: Stop) -> Result<(), Problem> {
     let (clients, services) = (clients(&CLOCK, config, stop), Vec::from_iter(config.here()));
     // The runs report a fetch that fails.
-    let (report, _) = reconcile::find_outdated(&clients, config, &services, &mut |_, _| {})?;
-    reconcile::announce_outdated(config, report)
+    let (report, _) = renew_reconcile::find_outdated(&clients, config, &services, &mut |_, _| {})?;
+    renew_reconcile::announce_outdated(config, report)
 }
 
 /// Listens to the engine of a `config`, and watches the health checks of the configuration `in_use`.
@@ -202,7 +202,9 @@ fn listen(
     in_use: &dyn Fn() -> Arc<Config>,
 ) -> Result<(), Problem> {
     let clients = clients(&CLOCK, config, Stop::default());
-    reconcile::listen_and_watch(&clients, faults, &|| reconcile::watch_checks(&clients, &in_use()))
+    renew_reconcile::listen_and_watch(&clients, faults, &|| {
+        renew_reconcile::watch_checks(&clients, &in_use())
+    })
 }
 
 /// Loads the file without falling back to the last good copy, which the daemon has in memory.

@@ -11,17 +11,17 @@ use super::common::signals::Signals;
 use super::common::{audit, load};
 use super::printing::output::EXIT_SETUP;
 use super::printing::{logging, output};
-use crate::config::{Config, ConfigFile, last_good};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::{Outcome, Report};
-use crate::state::history::StoredProblem;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::Slots;
-use crate::sys::exec::Cancel;
-use crate::sys::time::clock::{Clock, SystemClock};
 use crate::update::process::Package;
 use crate::update::trial::{self, TrialEvidence};
 use crate::update::{Updater, poller, start, versions};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::{Config, ConfigFile, last_good};
+use renew_core::state::history::StoredProblem;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::Slots;
+use renew_reconcile::{Outcome, Report};
 
 /// The `self-update` command.
 pub(super) const COMMAND: Command = Command {

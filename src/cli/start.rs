@@ -3,9 +3,8 @@
 use super::common::audit;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::verb::{Direction, record_and_sync};
-use crate::config::ConfigFile;
-use crate::reconcile;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
 
 /// The `start` command.
 pub(super) const COMMAND: Command = Command {
@@ -35,7 +34,7 @@ Example:
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Forward, |config, name| {
-        reconcile::start(config, name, SystemClock::default().now())?;
+        renew_reconcile::start(config, name, SystemClock::default().now())?;
         audit::record(config, "start", name, "");
         Ok("no longer leaves down what was stopped on purpose".to_owned())
     })

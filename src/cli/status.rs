@@ -17,11 +17,11 @@ use super::printing::group::Detail;
 use super::printing::output;
 use super::printing::output::{EXIT_SETUP, EXIT_USAGE, exit_after};
 use super::printing::screen::Screen;
-use crate::config::ConfigFile;
 use crate::control;
-use crate::problem::Problem;
 use crate::status::{HostScan, Kind, Overview};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::Problem;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
 
 /// The `status` command.
 pub(super) const COMMAND: Command = Command {

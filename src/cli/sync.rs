@@ -14,18 +14,18 @@ use super::printing::output::{EXIT_SETUP, exit_after, print_json, print_text};
 use super::printing::quiet::{Audience, SyncOutput, choose_output, has_news};
 use super::printing::{diagnostics, logging, progress, render};
 use super::self_update;
-use crate::clients::{Clients, Urgency};
-use crate::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
-use crate::decide::plan::Step;
-use crate::events::{self, Event};
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::{PassRequest, Report, Restart, Synced};
-use crate::stacks::source::target::incoming_config;
-use crate::state::StateDir;
-use crate::state::runs::last_run::Runner;
-use crate::sys::container;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::{reconcile, sys};
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys;
+use renew_base::sys::container;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::connections::{Clients, Urgency};
+use renew_core::config::{self, Config, ConfigFile, LoadResult, Loaded, Service};
+use renew_core::decide::plan::Step;
+use renew_core::events::{self, Event};
+use renew_core::state::StateDir;
+use renew_core::state::runs::last_run::Runner;
+use renew_reconcile::{PassRequest, Report, Restart, Synced};
+use renew_stacks::source::target::incoming_config;
 
 /// The `sync` command.
 pub(super) const COMMAND: Command = Command {
@@ -269,7 +269,7 @@ pub fn load_config(file: &ConfigFile, args: &SyncArgs) -> Result<UsableConfig, V
 /// the old version can load it.
 pub fn keep_last_good(config: &Config, path: &Path, text: &str) {
     if config.repo.dir.ancestors().any(|dir| dir.join(".git").exists())
-        && !reconcile::may_roll_back(&StateDir::at(&config.state_dir))
+        && !renew_reconcile::may_roll_back(&StateDir::at(&config.state_dir))
         && StateDir::at(&config.state_dir).check().is_ok()
         && let Err(cause) = config::last_good::store(&config.state_dir, path, text)
     {
@@ -321,7 +321,7 @@ pub fn sync(
         return Err(first.errors_and(problem.clone()));
     }
     let request = pass_request(&first.config, args, Restart::Allowed);
-    let (moved, second) = match reconcile::sync(clients, &request) {
+    let (moved, second) = match renew_reconcile::sync(clients, &request) {
         Synced::Done(mut report) => {
             report.problems.extend(missing);
             return Ok(finish(first, report, args));
@@ -334,7 +334,7 @@ pub fn sync(
             (moved, UsableConfig { config: first.config.with_known_folders(), ..first })
         }
     };
-    let mut report = match reconcile::sync(clients, &final_request(&second, args)?) {
+    let mut report = match renew_reconcile::sync(clients, &final_request(&second, args)?) {
         Synced::Done(report) => report,
         Synced::ConfigMoved(_) | Synced::FoldersChanged(_) => Report::default(),
     };
@@ -348,14 +348,17 @@ pub fn sync(
 /// A plan, from the configuration that the sync would work from.
 fn plan(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> PassResult {
     let usable = incoming(clients, first, args);
-    let report = reconcile::plan(clients, &final_request(&usable, args)?);
+    let report = renew_reconcile::plan(clients, &final_request(&usable, args)?);
     Ok(finish(usable, report, args))
 }
 
 /// The configuration that the next sync would work from.
 pub fn incoming(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
     let usable = incoming_file(clients, first, args);
-    UsableConfig { config: reconcile::with_incoming_folders(clients, usable.config), ..usable }
+    UsableConfig {
+        config: renew_reconcile::with_incoming_folders(clients, usable.config),
+        ..usable
+    }
 }
 
 fn incoming_file(clients: &Clients<'_>, first: UsableConfig, args: &SyncArgs) -> UsableConfig {
@@ -383,7 +386,7 @@ fn fetch_brings_services(clients: &Clients<'_>, config: &Config, args: &SyncArgs
     let incoming = incoming_config(clients, config).ok().flatten();
     let loaded = incoming.and_then(|text| config::parse(&text, &config.path).ok());
     let config = loaded.map_or_else(|| config.clone(), |loaded| loaded.config);
-    unknown(&reconcile::with_incoming_folders(clients, config), args).is_none()
+    unknown(&renew_reconcile::with_incoming_folders(clients, config), args).is_none()
 }
 
 /// The problem for the first named service that the configuration lacks.
@@ -460,7 +463,7 @@ fn print(
     let is_read = out.is_terminal() || container::own().is_some_and(|own| own.runs_daemon);
     // A pause is no news to a timer, but it is to whoever has just asked for a change.
     let meets_pause = args.attended
-        && report.services.iter().any(|it| it.result == Some(reconcile::Outcome::Paused));
+        && report.services.iter().any(|it| it.result == Some(renew_reconcile::Outcome::Paused));
     let written = if args.dry_run {
         render::plan(&mut out, report, args.detail)
     } else if is_read || meets_pause || !resolved.is_empty() || has_news(report) {

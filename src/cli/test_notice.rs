@@ -9,12 +9,12 @@ use super::common::signals::Signals;
 use super::printing::output;
 use super::printing::output::EXIT_SETUP;
 use super::printing::screen::Screen;
-use crate::config::{ConfigFile, NotifyTarget};
 use crate::notices::{TestResult, test_receivers};
-use crate::problem::{Cause, Problem};
-use crate::state::history::StoredProblem;
-use crate::sys::exec::SystemExec;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::exec::SystemExec;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::{ConfigFile, NotifyTarget};
+use renew_core::state::history::StoredProblem;
 
 /// The `test-notice` command.
 pub(super) const COMMAND: Command = Command {

@@ -8,12 +8,12 @@ use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
 use super::common::load::UsableConfig;
 use super::common::verb;
 use super::pause::change_pauses;
-use crate::config::{ConfigFile, SELF_LEASE};
-use crate::lease::Slot;
-use crate::problem::Problem;
-use crate::state::leases;
-use crate::sys::exec::Cancel;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Problem;
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::time::clock::SystemClock;
+use renew_clients::lease::Slot;
+use renew_core::config::{ConfigFile, SELF_LEASE};
+use renew_core::state::leases;
 
 /// The `unlock` command.
 pub(super) const COMMAND: Command = Command {

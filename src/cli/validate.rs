@@ -24,17 +24,17 @@ use super::printing::screen::Screen;
 use super::printing::table::Table;
 use super::printing::untrusted_text::one_line;
 use crate::cli::printing::output;
-use crate::config;
-use crate::config::checks::disk;
-use crate::config::value::{ValueError, warning};
-use crate::config::{ConfigFile, Diagnostic, LoadError, Loaded, Service};
-use crate::stacks::source::choices::folders_in_working_tree;
-use crate::stacks::stack::dry_run::DryRun;
-use crate::sys::env;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::sys::time::zone;
 use compose::ComposeCheck;
+use renew_base::sys::env;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::zone;
+use renew_core::config;
+use renew_core::config::checks::disk;
+use renew_core::config::value::{ValueError, warning};
+use renew_core::config::{ConfigFile, Diagnostic, LoadError, Loaded, Service};
+use renew_stacks::source::choices::folders_in_working_tree;
+use renew_stacks::stack::dry_run::DryRun;
 
 /// The `validate` command.
 pub(super) const COMMAND: Command = Command {

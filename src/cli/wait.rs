@@ -15,19 +15,19 @@ use super::printing::screen::Screen;
 use super::printing::{output, progress};
 use super::status::{answers, engine};
 use super::sync::{EXIT_ENGINE, EXIT_REFUSED};
-use crate::answers::CommitAnswer;
-use crate::config::ConfigFile;
-use crate::config::value::duration;
-use crate::decide::answers::CommitResult;
-use crate::problem::Problem;
-use crate::stacks::source::target::short;
-use crate::state::StateDir;
-use crate::state::history::StoredProblem;
-use crate::state::repository::head::Head;
-use crate::state::runs::compared::headline;
 use crate::status::{AnswersPart, Conditions, HeadPart, HostScan, Overview, ServiceStatus};
-use crate::sys::time::clock::{Clock, SystemClock};
 use awaited::{AwaitedCommit, absence};
+use renew_base::problem::Problem;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::answers::CommitAnswer;
+use renew_core::config::ConfigFile;
+use renew_core::config::value::duration;
+use renew_core::decide::answers::CommitResult;
+use renew_core::state::StateDir;
+use renew_core::state::history::StoredProblem;
+use renew_core::state::repository::head::Head;
+use renew_core::state::runs::compared::headline;
+use renew_stacks::source::target::short;
 
 /// The `wait` command.
 pub(super) const COMMAND: Command = Command {

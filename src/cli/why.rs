@@ -16,15 +16,15 @@ use super::printing::output;
 use super::printing::output::EXIT_SETUP;
 use super::printing::screen::Screen;
 use super::status;
-use crate::config::ConfigFile;
-use crate::problem::Problem;
-use crate::reconcile::find_incidents;
-use crate::state::StateDir;
-use crate::state::history::StoredProblem;
 use crate::status::{HostStatus, Overview, ServicePart, ServiceStatus};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
 use explanation::Explanation;
+use renew_base::problem::Problem;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::state::StateDir;
+use renew_core::state::history::StoredProblem;
+use renew_reconcile::find_incidents;
 
 /// The `why` command.
 pub(super) const COMMAND: Command = Command {

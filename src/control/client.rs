@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::problem::{Cause, Problem};
-use crate::state::history::StoredProblem;
 use crate::status::Live;
-use crate::sys::container;
-use crate::sys::exec::Cancel;
-use crate::sys::net::http::{Client, Http, HttpError, Method, Request, Response};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::net::http::{Client, Http, HttpError, Method, Request, Response};
+use renew_core::state::history::StoredProblem;
 
 /// Time that the daemon gets to answer. A healthy one answers from memory.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,7 +64,7 @@ pub fn reload(path: &Path) -> Result<(), Vec<Problem>> {
 }
 
 /// Asks the daemon whether it works.
-pub(crate) fn health(path: &Path) -> Result<(), Problem> {
+pub fn health(path: &Path) -> Result<(), Problem> {
     let Response { head, body } =
         require_answer(path, &Request::new(Method::Get, "http://renew/health", TIMEOUT))?;
     if head.ok() {

@@ -13,7 +13,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags, SendFlags, Shutdown};
 
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// Time that a caller gets to hang up after the answer.
 const LINGER: Duration = Duration::from_secs(1);

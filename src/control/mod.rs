@@ -5,8 +5,6 @@
 
 mod client;
 pub mod connection;
-#[cfg(test)]
-pub(crate) mod fuzz;
 pub mod http;
 mod protocol;
 pub mod server;
@@ -25,11 +23,11 @@ use rustix::net::sockopt::socket_peercred;
 use self::connection::Connection;
 use self::http::RequestError;
 use self::server::Limits;
-use crate::problem::{Cause, Problem};
-use crate::sys::threads::stoppable_wait::StoppableWait;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stoppable_wait::StoppableWait;
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
-pub(crate) use client::health;
+pub use client::health;
 pub use client::{healthy_version, live, reload};
 pub use protocol::{
     Caller, ControlCommand, ControlHandler, PauseTerms, Refused, Reply, ServiceCommand,

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
-use crate::problem::Problem;
+use renew_base::problem::Problem;
 
 /// A command to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use rustix::io::Errno;
 use rustix::net::{self, SocketFlags};
 
 use super::connection::{Connection, SharedSocket};
-use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// Interval at which a full server looks for connections to displace.
 const FULL_POLL: Duration = Duration::from_millis(10);
@@ -108,7 +108,7 @@ mod tests {
     use std::time::Duration;
 
     use super::{Connection, Limits, accept, bind};
-    use crate::sys::threads::stoppable_wait::ending;
+    use renew_base::sys::threads::stoppable_wait::ending;
 
     #[test]
     fn silent_callers_neither_exceed_the_limit_nor_keep_another_out() {

@@ -8,10 +8,10 @@ use std::{fs, io};
 
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::lock::{Lock, LockError};
-use crate::sys::disk::trust;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::lock::{Lock, LockError};
+use renew_base::sys::disk::trust;
 
 /// Its owner and its group may connect; to connect is to write (unix(7)).
 const MODE: u32 = 0o660;

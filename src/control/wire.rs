@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::http::{RequestError, RequestHead, ServerResponse};
 use super::protocol::{ControlCommand, Refused, Reply, ServiceCommand, ServiceOrder};
-use crate::problem::{Cause, Problem};
-use crate::state::history::ProblemSince;
 use crate::status::metrics;
+use renew_base::problem::{Cause, Problem};
+use renew_core::state::history::ProblemSince;
 
 #[derive(Serialize)]
 struct Health {
@@ -40,7 +40,7 @@ const ROUTES: &str = "GET /health, /status, /metrics, /events?after=SEQ; POST /r
                       /services/NAME/sync (or pause, resume, retry, follow, rollback, accept)";
 
 /// Refuses requests of browsers: if a proxy exposes the socket, a web page must not get to use it.
-pub(super) fn check_origin(head: &RequestHead) -> Result<(), RequestError> {
+pub fn check_origin(head: &RequestHead) -> Result<(), RequestError> {
     if !head.headers("origin").is_empty() {
         return Err(RequestError::Bad(403, "a request with an Origin is not allowed"));
     }
@@ -167,7 +167,7 @@ mod tests {
     use super::{ServerResponse, answer, command};
     use crate::control::http::read_head;
     use crate::control::{ControlCommand, Refused, Reply, ServiceCommand, ServiceOrder};
-    use crate::problem::{Cause, Problem};
+    use renew_base::problem::{Cause, Problem};
 
     fn asked(method: &str, rest: &str) -> Result<ControlCommand, ServerResponse> {
         let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::heartbeat;
-use crate::decide::timing::backoff::RESTART;
-use crate::decide::timing::supervisor::SupervisedState;
-use crate::events::Event;
-use crate::problem::{Cause, Problem};
-use crate::state::StoredKey::Known;
-use crate::state::history::StoredProblem;
 use crate::status::LiveComponent;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::timing::backoff::RESTART;
+use renew_core::decide::timing::supervisor::SupervisedState;
+use renew_core::events::Event;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::StoredProblem;
 
 /// The watched components. `engine_events` is not one, since the runs report a dead engine.
 const WATCHED: [&str; 5] = ["control", "listener", "push", "workers", heartbeat::NAME];

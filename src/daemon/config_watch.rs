@@ -8,8 +8,8 @@ use std::{fs, io};
 use chrono::{DateTime, TimeDelta, Utc};
 use sha2::{Digest, Sha256};
 
-use crate::config::FILE_BYTES_MAX;
-use crate::sys;
+use renew_base::sys;
+use renew_core::config::FILE_BYTES_MAX;
 
 /// A bound for the resolution of file times (FAT: two seconds). A younger file may change again
 /// without a change of its metadata.

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Daemon;
-use crate::config::{Config, Service};
-use crate::decide::timing::schedule::Schedule;
-use crate::decide::timing::scheduler::First;
-use crate::sys::disk::fs::Stamp;
-use crate::sys::env;
+use renew_base::sys::disk::fs::Stamp;
+use renew_base::sys::env;
+use renew_core::config::{Config, Service};
+use renew_core::decide::timing::schedule::Schedule;
+use renew_core::decide::timing::scheduler::First;
 
 /// Begins the name of the task of an entry that has no service to tick for it. No service has a `~`.
 const LOOKOUT: &str = "discover~";

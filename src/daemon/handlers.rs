@@ -10,15 +10,15 @@ use super::reload::{ConfigStep, keep_fixed_paths};
 use super::requests::{ControlRequest, Message, unavailable};
 use super::shutdown::{Shutdown, ShutdownPhase, Succession};
 use super::systemd::count_services;
-use crate::config::{Loaded, splay};
 use crate::control::{Caller, ControlCommand, Refused, Reply, ServiceCommand};
-use crate::decide::timing::scheduler::{First, SchedulerEvent, Task};
-use crate::events;
-use crate::problem::{Cause, Problem};
 use crate::push::host::PushHost;
-use crate::state::StateDir;
-use crate::state::runs::anchors;
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::mutex::locked;
+use renew_core::config::{Loaded, splay};
+use renew_core::decide::timing::scheduler::{First, SchedulerEvent, Task};
+use renew_core::events;
+use renew_core::state::StateDir;
+use renew_core::state::runs::anchors;
 
 impl Daemon<'_> {
     pub(super) fn handle(&mut self, message: Message) {

@@ -8,17 +8,17 @@ use std::sync::mpsc::SyncSender;
 use super::requests::Message;
 use super::supervisor::Supervisor;
 use super::view::SharedStatus;
-use crate::config::Config;
-use crate::decide::plan::ServiceKey;
-use crate::problem::Problem;
-use crate::reconcile::FaultListener;
-use crate::state::StateDir;
+use renew_base::problem::Problem;
+use renew_core::config::Config;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::StateDir;
+use renew_reconcile::FaultListener;
 
 /// Listens to the engine that a configuration names, until the listener ends it.
 pub type ListenToEngine = fn(&Config, &FaultListener<'_>) -> Result<(), Problem>;
 
 /// The same, and watches the health checks with the configuration that is in use at each poll.
-pub(crate) type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
+pub type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
     + Send
     + Sync;
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::answers::EngineSight;
-use crate::config::Config;
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::Clock;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::Clock;
+use renew_core::answers::EngineSight;
+use renew_core::config::Config;
 
 /// Asks the engine. What it does not answer is left out.
-pub(crate) type PollEngine = fn(&Config) -> EngineSight;
+pub type PollEngine = fn(&Config) -> EngineSight;
 
 /// A little less than the interval of the page, so that many pages cause no more polls than one.
 const FRESH_FOR: Duration = Duration::from_millis(4_700);

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use super::queries::Queries;
 use super::supervisor::Supervisor;
-use crate::config::{Config, Heartbeat, HttpUrl};
-use crate::events::{self, Event};
-use crate::problem::{Cause, Problem};
-use crate::secrets::Secrets;
-use crate::sys::net::http::{Client, Http, Method, Request};
-use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::Secrets;
+use renew_base::sys::net::http::{Client, Http, Method, Request};
+use renew_base::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_core::config::{Config, Heartbeat, HttpUrl};
+use renew_core::events::{self, Event};
 
 /// The name of the component.
 pub const NAME: &str = "heartbeat";

@@ -12,17 +12,17 @@ use serde_json::json;
 use super::queries::Queries;
 use super::requests::Message;
 use super::supervisor::Supervisor;
-use crate::config::{Config, Listen};
 use crate::control::connection::Connection;
 use crate::control::http::{self, RequestError, RequestHead, ServerResponse};
 use crate::control::server::{self, Limits};
 use crate::control::webhook::{self, DeliveryId, HookProof, HookRefusal, RecentHooks};
 use crate::control::wire;
-use crate::problem::{Cause, Problem};
 use crate::status::metrics::{self, HookResult};
 use crate::status::page;
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::stoppable_wait::StoppableWait;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::stoppable_wait::StoppableWait;
+use renew_core::config::{Config, Listen};
 
 const LIMITS: Limits = Limits {
     name: "listener",

@@ -7,11 +7,11 @@ use std::sync::Mutex;
 use chrono::{DateTime, Utc};
 use log::Level;
 
-use crate::decide::repeat::is_due;
-use crate::events::{self, EventLevel, EventLine, EventName, Novelty};
-use crate::problem::STAYS_UNHEALTHY;
 use crate::status::time::localize;
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::STAYS_UNHEALTHY;
+use renew_base::sys::threads::mutex::locked;
+use renew_core::decide::repeat::is_due;
+use renew_core::events::{self, EventLevel, EventLine, EventName, Novelty};
 
 /// Logs the events of this process from now on.
 pub fn log_events() {
@@ -66,7 +66,7 @@ mod tests {
     use chrono::TimeDelta;
 
     use super::LogLines;
-    use crate::events::{EventLine, Novelty};
+    use renew_core::events::{EventLine, Novelty};
 
     #[test]
     fn a_lasting_problem_is_logged_less_and_less_often_and_after_a_start() {

@@ -36,20 +36,9 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::config::Config;
 use crate::control::{self, ControlHandler, ServiceOrder};
-use crate::decide::timing::scheduler::{
-    First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger,
-};
-use crate::decide::timing::supervisor::Pauses;
-use crate::events::{self, RunEvent};
-use crate::problem::{Cause, Problem, Trouble};
 use crate::push::host::{PushHost, PushPasses};
-use crate::reconcile::{Outcome, Restart};
-use crate::state::{History, StateDir};
 use crate::status::{Live, LiveConfig, LiveWorkers};
-use crate::sys::threads::{doorbell::Doorbell, mutex::locked, stop::Stop};
-use crate::sys::time::clock::Clock;
 use component_events::ComponentEvents;
 use discovery::Newcomers;
 use healing::ListenAndWatch;
@@ -60,6 +49,17 @@ use pace::PublishPace;
 use pool::WorkerPool;
 use queries::Queries;
 use reload::Reloader;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::threads::{doorbell::Doorbell, mutex::locked, stop::Stop};
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::Config;
+use renew_core::decide::timing::scheduler::{
+    First, Now, Scheduler, SchedulerAction, SchedulerEvent, Trigger,
+};
+use renew_core::decide::timing::supervisor::Pauses;
+use renew_core::events::{self, RunEvent};
+use renew_core::state::{History, StateDir};
+use renew_reconcile::{Outcome, Restart};
 use run_ids::RunTracker;
 use shutdown::Shutdown;
 use sites::WatchSites;
@@ -133,7 +133,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
 
 /// The same, with a way to find the health of containers, which is otherwise unknown, a listener
 /// that watches it, and ways to look for newer tags and to ask the sites.
-pub(crate) fn run_with(
+pub fn run_with(
     setup: Setup<'_>,
     poll: PollEngine,
     listen_to_engine: Arc<ListenAndWatch>,

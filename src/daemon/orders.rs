@@ -2,16 +2,15 @@
 //! command line they only write state; the run that follows changes the containers.
 
 use super::pool::RunJob;
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::config::value::duration;
 use crate::control::{PauseTerms, Refused, Reply, ServiceOrder};
-use crate::events::{self, Event};
-use crate::problem::{Cause, Problem};
-use crate::reconcile;
-use crate::reconcile::PassRequest;
-use crate::state::{Pause, StateDir, pause};
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::Clock;
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
+use renew_core::config::value::duration;
+use renew_core::events::{self, Event};
+use renew_core::state::{Pause, StateDir, pause};
+use renew_reconcile::PassRequest;
 
 /// Begins a pause, or ends it if there are no `terms`. It needs neither a worker nor the lock of
 /// the service, so it is done before the caller gets its answer.
@@ -52,13 +51,13 @@ pub fn carry_out(order: ServiceOrder, job: &RunJob, clients: &Clients<'_>) -> Re
         events::publish(config, clients.clock.now(), Some(&job.run), event);
     };
     let result = match order {
-        ServiceOrder::Retry => reconcile::retry(config, name).map(drop),
-        ServiceOrder::Follow => reconcile::follow(config, name).map(drop),
-        ServiceOrder::Rollback(to) => reconcile::rollback(config, name, to, now).map(drop),
+        ServiceOrder::Retry => renew_reconcile::retry(config, name).map(drop),
+        ServiceOrder::Follow => renew_reconcile::follow(config, name).map(drop),
+        ServiceOrder::Rollback(to) => renew_reconcile::rollback(config, name, to, now).map(drop),
         ServiceOrder::Accept => {
             let service = config.service_here(name)?;
             let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
-            reconcile::accept(clients, &request, service).map(|accepted| {
+            renew_reconcile::accept(clients, &request, service).map(|accepted| {
                 for danger in accepted.now {
                     note("accepted", &format!("accepted: {}", danger.description));
                 }

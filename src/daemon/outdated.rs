@@ -8,13 +8,13 @@ use chrono::Local;
 
 use super::queries::Queries;
 use super::supervisor::Supervisor;
-use crate::config::Config;
-use crate::decide::timing::schedule::Schedule;
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::state::outdated::LastCheck;
-use crate::sys::threads::stop::Stop;
-use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_base::problem::Problem;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_core::config::Config;
+use renew_core::decide::timing::schedule::Schedule;
+use renew_core::state::StateDir;
+use renew_core::state::outdated::LastCheck;
 
 /// Makes one check, and tells of its result.
 pub type CheckTags = fn(&Config, Stop) -> Result<(), Problem>;

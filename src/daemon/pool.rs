@@ -8,13 +8,13 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::config::Config;
 use crate::control::ServiceOrder;
-use crate::decide::timing::scheduler::{Request, Trigger, Wakeup};
-use crate::reconcile::{Report, Restart};
-use crate::sys::threads::doorbell::Doorbell;
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::stop::Stop;
+use renew_base::sys::threads::doorbell::Doorbell;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::stop::Stop;
+use renew_core::config::Config;
+use renew_core::decide::timing::scheduler::{Request, Trigger, Wakeup};
+use renew_reconcile::{Report, Restart};
 
 /// A run of one service.
 #[derive(Debug, Clone)]

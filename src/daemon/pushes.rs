@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::shutdown::{Shutdown, ShutdownPhase};
 use super::supervisor::Supervisor;
-use crate::config::Config;
 use crate::push::host::{self, PushHost};
-use crate::sys::threads::stoppable_wait::StoppableWait;
+use renew_base::sys::threads::stoppable_wait::StoppableWait;
+use renew_core::config::Config;
 
 /// Starts, moves or stops the listener as `config` says.
 pub fn follow(supervisor: &mut Supervisor, config: &Arc<Config>, host: Option<&Arc<PushHost>>) {

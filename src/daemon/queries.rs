@@ -7,15 +7,15 @@ use chrono::{DateTime, Utc};
 
 use super::health_poll::{HealthPoll, PollEngine};
 use super::view::SharedStatus;
-use crate::config::Config;
-use crate::state::StateDir;
-use crate::state::history::ProblemSince;
-use crate::state::runs::skipped;
 use crate::status::metrics::{self, DaemonCounters};
 use crate::status::summary::Summary;
 use crate::status::{HostScan, Overview, page};
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::Clock;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::history::ProblemSince;
+use renew_core::state::runs::skipped;
 
 /// The reading side of the daemon, shared by its listeners.
 pub struct Queries {
@@ -71,7 +71,7 @@ impl Queries {
     }
 
     /// The status for a dashboard, as JSON.
-    pub(crate) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         self.summary
             .get(|| serde_json::json!(Summary::of(&self.read(&self.shared.config()))).to_string())
     }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::config_watch::{FileState, FileWatch};
-use crate::config::{Config, Loaded};
-use crate::problem::Problem;
-use crate::sys::time::clock::Clock;
+use renew_base::problem::Problem;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{Config, Loaded};
 
 /// Interval between two checks of the file.
 const POLL_EVERY: Duration = Duration::from_secs(2);

@@ -14,10 +14,9 @@ use super::shutdown::Succession;
 use crate::control::{
     Caller, ControlCommand, ControlHandler, Refused, Reply, ServiceCommand, ServiceOrder,
 };
-use crate::events;
-use crate::problem::{Cause, Problem};
-use crate::reconcile;
-use crate::state::StateDir;
+use renew_base::problem::{Cause, Problem};
+use renew_core::events;
+use renew_core::state::StateDir;
 
 /// The most events in one answer.
 const EVENTS_MAX: usize = 200;
@@ -94,7 +93,12 @@ pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<Control
                 ServiceCommand::Resume => set_pause(&view.config, name, None, clock),
                 ServiceCommand::Order(ServiceOrder::Rollback(to)) => {
                     if view.config.service_here(name).is_ok() {
-                        *to = reconcile::announce_rollback(&view.config, name, *to, clock.now());
+                        *to = renew_reconcile::announce_rollback(
+                            &view.config,
+                            name,
+                            *to,
+                            clock.now(),
+                        );
                     }
                     Ok(())
                 }
@@ -129,15 +133,15 @@ mod tests {
 
     use chrono::DateTime;
 
-    use crate::config;
     use crate::control::{Caller, ControlCommand, Reply};
     use crate::daemon::heartbeat;
     use crate::daemon::supervisor::Supervisor;
     use crate::daemon::view::{SharedStatus, View};
-    use crate::decide::timing::supervisor::Pauses;
-    use crate::state::StateDir;
-    use crate::state::runs::skipped;
-    use crate::sys::time::clock::{Clock, SystemClock};
+    use renew_base::sys::time::clock::{Clock, SystemClock};
+    use renew_core::config;
+    use renew_core::decide::timing::supervisor::Pauses;
+    use renew_core::state::StateDir;
+    use renew_core::state::runs::skipped;
 
     #[test]
     fn a_service_skipped_for_too_long_is_unhealthy_and_no_reason_to_restart() {
@@ -156,7 +160,7 @@ mod tests {
             Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
         let queries = super::Queries::new(&shared, &clock, |_| Default::default());
         let heartbeats_tried = || {
-            let (_, ended) = crate::sys::threads::stoppable_wait::ending().unwrap();
+            let (_, ended) = renew_base::sys::threads::stoppable_wait::ending().unwrap();
             heartbeat::beat(config.heartbeat.as_ref().unwrap(), &queries, &ended).unwrap();
             queries.counters().heartbeat_failures
         };

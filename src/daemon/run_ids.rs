@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::outcome::Outcome;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::state::StoredKey::Known;
-use crate::state::history::ProblemSince;
 use crate::status::{LiveEnd, LiveRun, LiveService};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::ProblemSince;
 
 /// The runs of one daemon process.
 #[derive(Debug)]
@@ -139,7 +139,7 @@ mod tests {
     use chrono::DateTime;
 
     use super::RunTracker;
-    use crate::problem::{Cause, Problem};
+    use renew_base::problem::{Cause, Problem};
 
     #[test]
     fn every_request_is_answered_once_even_across_a_restart() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::sys::threads::stop::Stop;
+use renew_base::sys::threads::stop::Stop;
 
 /// Time that a change in progress gets to finish after a stop.
 pub const DRAIN: Duration = Duration::from_secs(75);

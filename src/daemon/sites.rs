@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::supervisor::Supervisor;
 use super::view::SharedStatus;
-use crate::config::Config;
-use crate::sys::threads::stoppable_wait::Woken;
+use renew_base::sys::threads::stoppable_wait::Woken;
+use renew_core::config::Config;
 
 /// Asks the sites that are due, and returns the time until it is to be called again.
 pub type WatchSites = fn(&Config) -> Duration;

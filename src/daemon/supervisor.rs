@@ -11,14 +11,14 @@ use std::{io, thread};
 use chrono::{DateTime, Utc};
 
 use super::pool::panic_message;
-use crate::decide::timing::supervisor::{Pauses, Supervision};
-use crate::problem::{Cause, Problem};
-use crate::state::StoredKey::Known;
-use crate::state::history::ProblemSince;
 use crate::status::LiveComponent;
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::stoppable_wait::{StoppableWait, WaitStopper, Woken, ending};
+use renew_base::sys::time::clock::Clock;
+use renew_core::decide::timing::supervisor::{Pauses, Supervision};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::ProblemSince;
 
 /// Time that a component gets to become ready before the daemon continues without it.
 const FIRST_TRY: Duration = Duration::from_secs(5);
@@ -230,12 +230,13 @@ mod tests {
     use std::time::Duration;
 
     use super::Supervisor;
-    use crate::decide::timing::backoff::Backoff;
-    use crate::decide::timing::supervisor::Pauses;
-    use crate::problem::{Cause, Problem};
-    use crate::sys::threads::stoppable_wait::StoppableWait;
-    use crate::sys::time::clock::{SystemClock, wait_for};
     use chrono::TimeDelta;
+    use renew_base::problem::{Cause, Problem};
+    use renew_base::sys::threads::stoppable_wait::StoppableWait;
+    use renew_base::sys::time::clock::SystemClock;
+    use renew_core::decide::timing::backoff::Backoff;
+    use renew_core::decide::timing::supervisor::Pauses;
+    use renew_test_kit::wait_for;
 
     const LONG: Duration = Duration::from_mins(2);
     const SHORT: Pauses = Pauses {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::watchdog::{self, Watchdog};
-use crate::config::Config;
-use crate::sys::notify::SystemdNotifier;
+use renew_base::sys::notify::SystemdNotifier;
+use renew_core::config::Config;
 
 /// The pause before a stuck daemon is checked again. Without one the main loop would spin.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);

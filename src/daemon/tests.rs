@@ -9,12 +9,13 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{JobResult, JobRunner, Message, RunJob, Setup, run};
-use crate::config::{self, Config};
 use crate::control;
-use crate::reconcile::Report;
 use crate::status::{Live, LiveService};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock, wait_for};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::{self, Config};
+use renew_reconcile::Report;
+use renew_test_kit::wait_for;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

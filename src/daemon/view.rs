@@ -8,17 +8,17 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::supervisor::Components;
-use crate::config::{Config, Service};
-use crate::decide::timing::scheduler::Trigger;
-use crate::decide::timing::supervisor::SupervisedState;
-use crate::problem::{Cause, Problem};
-use crate::state::StoredKey::Known;
-use crate::state::history::ProblemSince;
 use crate::status::metrics::DaemonCounters;
 use crate::status::{Live, LiveComponent};
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{Config, Service};
+use renew_core::decide::timing::scheduler::Trigger;
+use renew_core::decide::timing::supervisor::SupervisedState;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::ProblemSince;
 
 /// The main thread wakes at least every two seconds. After this long a silence it counts as stuck.
 const SILENT: Duration = Duration::from_secs(30);
@@ -197,12 +197,12 @@ mod tests {
     use chrono::{DateTime, TimeDelta, Utc};
 
     use super::{ActiveRun, SharedStatus, View};
-    use crate::config;
     use crate::daemon::supervisor::Supervisor;
-    use crate::decide::timing::scheduler::Trigger;
-    use crate::decide::timing::supervisor::Pauses;
-    use crate::sys::threads::stop::Stop;
-    use crate::sys::time::clock::Clock;
+    use renew_base::sys::threads::stop::Stop;
+    use renew_base::sys::time::clock::Clock;
+    use renew_core::config;
+    use renew_core::decide::timing::scheduler::Trigger;
+    use renew_core::decide::timing::supervisor::Pauses;
 
     /// A clock that is set, in seconds.
     #[derive(Default)]

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use crate::sys::container;
+use renew_base::sys::container;
 
 /// The time between two pings.
 pub const INTERVAL: Duration = Duration::from_secs(5);

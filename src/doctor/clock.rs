@@ -3,11 +3,11 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::finding::{DEADLINE, Finding, Host, output_of};
-use crate::git;
-use crate::problem::{Cause, Problem};
-use crate::stacks::source::open::open_for_plan;
-use crate::sys::time::clock::local_time;
-use crate::sys::time::zone;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::local_time;
+use renew_base::sys::time::zone;
+use renew_clients::git;
+use renew_stacks::source::open::open_for_plan;
 
 /// The difference between two machines' clocks that passes; Kerberos allows the same.
 const SKEW_MAX: TimeDelta = TimeDelta::minutes(5);

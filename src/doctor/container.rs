@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::docker::own_container::{is_mountable, require_grant, require_namespace, require_sight};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::StackFacts;
-use crate::sys::container::{self, Access, Grant, Lifetime, Namespace, OwnContainer};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container::{self, Access, Grant, Lifetime, Namespace, OwnContainer};
+use renew_clients::docker::own_container::{
+    is_mountable, require_grant, require_namespace, require_sight,
+};
+use renew_reconcile::StackFacts;
 
 /// Checks the namespaces, the rights, the command for the host and the engine's volumes. Says nothing on a host.
 pub(super) fn check(host: Host<'_>) -> Vec<Finding> {

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, Host};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::{Inspection, create_by_hand};
+use renew_base::problem::{Cause, Problem};
+use renew_reconcile::{Inspection, create_by_hand};
 
 /// Fails for each service and each resource that it lacks. Says nothing if no stack needs one.
 pub fn check(host: Host<'_>, inspection: &Inspection) -> Vec<Finding> {

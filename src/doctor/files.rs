@@ -6,15 +6,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::config::checks::disk::projects;
-use crate::problem::{Cause, Problem, free_space};
-use crate::reconcile::bytes;
-use crate::stacks::resolve::env_file::Env;
-use crate::state::StateDir;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{existing, free_bytes, real};
-use crate::sys::disk::temp::TempDir;
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem, free_space};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{existing, free_bytes, real};
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::text::sanitize::shell_word;
+use renew_core::config::checks::disk::projects;
+use renew_core::state::StateDir;
+use renew_reconcile::bytes;
+use renew_stacks::resolve::env_file::Env;
 
 /// The room for records and for the export of a commit.
 const STATE_BYTES_MIN: u64 = 64_000_000;

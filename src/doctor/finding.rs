@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::problem::{Cause, Problem};
-use crate::secrets::hide;
-use crate::sys;
-use crate::sys::exec::Job;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::hide;
+use renew_base::sys;
+use renew_base::sys::exec::Job;
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
 
 /// The time limit of each program that a check starts. A person is waiting.
 pub const DEADLINE: Duration = Duration::from_secs(20);

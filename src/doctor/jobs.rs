@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::finding::output_of;
-use crate::clients::Clients;
-use crate::maps::IntoMap;
-use crate::sys::process::shell_text::{calls, code};
-use crate::sys::timers::{self, TimedCommand};
+use renew_base::maps::IntoMap;
+use renew_base::sys::process::shell_text::{calls, code};
+use renew_base::sys::timers::{self, TimedCommand};
+use renew_clients::connections::Clients;
 
 const PROPERTIES: &str =
     "--property=Id,ExecStart,WorkingDirectory,Restart,ActiveState,UnitFileState,TriggeredBy";

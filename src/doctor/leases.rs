@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::finding::{Finding, Host};
-use crate::problem::{Cause, Problem};
-use crate::state::{StateDir, leases};
+use renew_base::problem::{Cause, Problem};
+use renew_core::state::{StateDir, leases};
 
 /// Fails if a server cannot be asked, and warns if no slot is free or this host keeps one.
 pub fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {

@@ -5,9 +5,7 @@ mod container;
 mod external;
 mod files;
 mod finding;
-#[cfg(test)]
-pub(crate) mod fuzz;
-mod jobs;
+pub mod jobs;
 mod leases;
 mod notices;
 mod own_stack;
@@ -26,16 +24,16 @@ mod unmounted_data;
 
 pub use finding::{Finding, Host, Severity};
 pub use jobs::deploys;
-pub(crate) use rivals::UPDATERS;
+pub use rivals::UPDATERS;
 pub use rivals::updaters;
 pub use runners::{old_timers, runner_of};
-pub(crate) use sites::unknown_sites;
+pub use sites::unknown_sites;
 
 use std::cell::RefCell;
 
-use crate::clients::Clients;
-use crate::config::Config;
 use crate::push::sender::fleet::FleetDir;
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
 
 /// The checks that need no configuration, in order.
 const TOOLS: &[fn(&Clients<'_>) -> Vec<Finding>] = &[tools::git, tools::engine, tools::compose];
@@ -80,13 +78,13 @@ pub fn examine(clients: &Clients<'_>, config: Option<&Config>, report: &mut dyn 
 
 /// Returns true if this is the machine of an operator, and no host: it has a fleet, and either no
 /// configuration or one of a push host that has never run here.
-pub(crate) fn is_operators_machine(config: Option<&Config>) -> bool {
+pub fn is_operators_machine(config: Option<&Config>) -> bool {
     FleetDir::of_user().has_fleet()
         && config.is_none_or(|config| config.push.listen.is_some() && !config.state_dir.exists())
 }
 
 /// Runs the checks for such a machine, which needs git and no docker.
-pub(crate) fn examine_operator(clients: &Clients<'_>) -> Vec<Finding> {
+pub fn examine_operator(clients: &Clients<'_>) -> Vec<Finding> {
     [tools::git(clients), push::fleet()].concat()
 }
 

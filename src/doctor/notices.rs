@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::finding::{Finding, Host};
-use crate::config::NotifyTarget;
-use crate::config::sections::notify::{HeaderSource, read_secret};
-use crate::config::value::duration::show;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::NotifyTarget;
+use renew_core::config::sections::notify::{HeaderSource, read_secret};
+use renew_core::config::value::duration::show;
 
 /// The time by which a beat can be late: its tries. Uptime Kuma allows one second.
 const BEAT_SLACK: Duration = Duration::from_secs(60);

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use super::finding::{Finding, Host};
-use crate::config::{Config, OnFailure};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::own;
-use crate::state::StateDir;
-use crate::sys::container::{self, OwnContainer};
-use crate::sys::disk::fs::real;
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container::{self, OwnContainer};
+use renew_base::sys::disk::fs::real;
+use renew_base::text::sanitize::shell_word;
+use renew_core::config::{Config, OnFailure};
+use renew_core::state::StateDir;
+use renew_stacks::stack::own;
 
 /// Warns of everything that keeps a helper from updating renew's container. Says nothing without the setting.
 pub(super) fn check(host: Host<'_>) -> Vec<Finding> {

@@ -1,10 +1,10 @@
 //! Checks that the peers of each service answer, as the quorum gate would ask them.
 
 use super::finding::{DEADLINE, Finding, Host};
-use crate::config::Health;
-use crate::health::{HealthUrl, Peers, ProbeResult, with_prober};
-use crate::problem::{Cause, Problem};
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem};
+use renew_base::text::sanitize::shell_word;
+use renew_clients::health::{HealthUrl, Peers, ProbeResult, with_prober};
+use renew_core::config::Health;
 
 /// Fails if too few peers are healthy for a restart, and warns if some are not.
 pub fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {

@@ -6,7 +6,6 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use chrono::{DateTime, Utc};
 
 use super::finding::{Finding, Host};
-use crate::problem::{Cause, Problem};
 use crate::push::host::keys::{HostKeys, HostMembership};
 use crate::push::pki::encoding::Validity;
 use crate::push::pki::tls::ExpectedHost;
@@ -14,8 +13,9 @@ use crate::push::pki::trust::{FleetRole, build_date, name_in};
 use crate::push::sender::fleet::{Fleet, FleetDir};
 use crate::push::sender::link::HostLink;
 use crate::push::sender::upkeep::{FleetMember, check_clock, for_each_host};
-use crate::sys::container;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 const RENEW_HOST: &str = "run `renew fleet check` on the machine that ran `renew fleet init`";
 

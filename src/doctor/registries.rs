@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::finding::Finding;
 use super::repository::Learned;
-use crate::clients::{Asker, Clients};
-use crate::docker::reference::{HUB, Named, Reference};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::is_only_here;
-use crate::state::Images;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::{Asker, Clients};
+use renew_clients::docker::reference::{HUB, Named, Reference};
+use renew_core::state::Images;
+use renew_reconcile::is_only_here;
 
 /// Warns of each registry that answers for none of its images.
 pub fn check(clients: &Clients<'_>, learned: &Learned) -> Vec<Finding> {

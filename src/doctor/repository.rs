@@ -6,16 +6,15 @@ use std::os::unix::fs::MetadataExt;
 use super::files::try_write;
 use super::finding::{DEADLINE, Finding, Host};
 use super::{external, sites, stacks};
-use crate::config::Config;
-use crate::git::{self, Git};
-use crate::problem::{Cause, Problem};
-use crate::reconcile;
-use crate::reconcile::Commits;
-use crate::secrets::RunSecrets;
-use crate::stacks::source::open::{awaits_first_push, open_for_plan};
-use crate::stacks::source::pushed::follows_branch;
-use crate::stacks::source::target::short;
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::RunSecrets;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::git::{self, Git};
+use renew_core::config::Config;
+use renew_reconcile::Commits;
+use renew_stacks::source::open::{awaits_first_push, open_for_plan};
+use renew_stacks::source::pushed::follows_branch;
+use renew_stacks::source::target::short;
 
 /// What the later checks need of the stacks.
 #[derive(Default)]
@@ -51,7 +50,7 @@ pub fn check(host: Host<'_>, learned: &mut Learned) -> Vec<Finding> {
     for service in &mut impatient.services {
         service.timeouts.git = service.timeouts.git.min(DEADLINE);
     }
-    match reconcile::inspect(clients, &impatient) {
+    match renew_reconcile::inspect(clients, &impatient) {
         Ok(inspection) => {
             let is_fetched = inspection.fetch_error.is_none();
             for (name, facts) in &inspection.services {

@@ -1,14 +1,14 @@
 //! Finds other programs that replace containers on this engine.
 
 use super::finding::{Finding, Host};
-use crate::docker::engine::Container;
-use crate::docker::swarm;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::Container;
+use renew_clients::docker::swarm;
 
 /// The label of watchtower's image, under any name.
 const WATCHTOWER: &str = "com.centurylinklabs.watchtower";
 /// The image names of updaters, without registry and owner.
-pub(crate) const UPDATERS: &[&str] = &[
+pub const UPDATERS: &[&str] = &[
     "watchtower",
     "doco-cd",
     "ouroboros",

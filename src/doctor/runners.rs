@@ -5,14 +5,14 @@ use std::path::Path;
 use super::container::restarts;
 use super::finding::{Finding, Host};
 use super::jobs::{self, HostJob, Starter, deploys};
-use crate::config::load::{SYSTEM_FILE, unit_of};
-use crate::config::{Config, callers, tree_top};
 use crate::control;
-use crate::problem::{Cause, Problem};
-use crate::sys::container;
-use crate::sys::disk::fs::real;
-use crate::sys::process::shell_text::{calls, code, with_scripts, words};
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::process::shell_text::{calls, code, with_scripts, words};
+use renew_base::text::sanitize::shell_word;
+use renew_core::config::load::{SYSTEM_FILE, unit_of};
+use renew_core::config::{Config, callers, tree_top};
 
 /// Checks renew's own unit and the timers of others.
 pub fn check(host: Host<'_>) -> Vec<Finding> {

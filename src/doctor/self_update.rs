@@ -2,9 +2,9 @@
 
 use super::finding::{Finding, Host};
 use super::runners::is_restarted;
-use crate::config::UpdateMode;
-use crate::problem::{Cause, Problem};
 use crate::update::Updater;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::UpdateMode;
 
 /// Warns of everything that stops updates. Says nothing on a host without a source.
 pub fn check(host: Host<'_>) -> Vec<Finding> {

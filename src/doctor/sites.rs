@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::finding::{DEADLINE, Finding, Host};
-use crate::decide::proxy_programs::{self, Lookup};
-use crate::decide::sites::Screen;
-use crate::docker::engine::State;
-use crate::problem::{Problem, SITE_SILENT, SITE_UNCHECKED};
-use crate::reconcile::sites::asking::{Asked, ask_known};
-use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::{Proxies, is_on_host};
-use crate::reconcile::{self, Inspection, ServiceFacts};
-use crate::state::StateDir;
-use crate::state::sites::KnownSites;
-use crate::sys::threads::overlap::side_by_side;
+use renew_base::problem::{Problem, SITE_SILENT, SITE_UNCHECKED};
+use renew_base::sys::threads::overlap::side_by_side;
+use renew_clients::docker::engine::State;
+use renew_core::decide::proxy_programs::{self, Lookup};
+use renew_core::decide::sites::Screen;
+use renew_core::state::StateDir;
+use renew_core::state::sites::KnownSites;
+use renew_reconcile::sites::asking::{Asked, ask_known};
+use renew_reconcile::sites::named::{Source, StackSite};
+use renew_reconcile::sites::proxies::{Proxies, is_on_host};
+use renew_reconcile::{Inspection, ServiceFacts};
 
 const CHECK: &str = "sites";
 const PUBLISH: &str = "let the proxy run in a container of this host that publishes that port; behind \
@@ -109,9 +109,9 @@ pub fn check_any(host: Host<'_>, inspection: &Inspection) -> Option<Finding> {
 }
 
 /// Returns the same warning for a new configuration. Reads the stacks only if a proxy runs.
-pub(crate) fn unknown_sites(host: Host<'_>) -> Option<Problem> {
+pub fn unknown_sites(host: Host<'_>) -> Option<Problem> {
     let warning = unseen(host)?;
-    lacks_sites(&reconcile::inspect(host.clients, host.config).ok()?).then_some(warning)
+    lacks_sites(&renew_reconcile::inspect(host.clients, host.config).ok()?).then_some(warning)
 }
 
 /// A service that does not resolve may have sites.

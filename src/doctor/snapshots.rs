@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::finding::{Finding, Host};
-use crate::decide::snapshots::Method;
-use crate::reconcile::Cover;
-use crate::state::StateDir;
-use crate::text::size::bytes;
+use renew_base::text::size::bytes;
+use renew_core::decide::snapshots::Method;
+use renew_core::state::StateDir;
+use renew_reconcile::Cover;
 
 /// One finding for each service that has `snapshot`, or snapshots or set-aside data from before.
 /// The service may be gone.

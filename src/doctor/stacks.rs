@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::finding::{Finding, Host};
-use crate::config::checks::disk::OVERRIDES;
-use crate::config::checks::risks::MOUNT_LESS;
-use crate::config::discover::Omission;
-use crate::docker::engine::Container;
-use crate::docker::swarm;
-use crate::problem::{Cause, Problem, SET_VARIABLES};
-use crate::reconcile::{Gap, ServiceFacts, StackFacts};
-use crate::stacks::stack::encrypted_env;
-use crate::state::StateDir;
-use crate::sys::disk::fs::real;
+use renew_base::problem::{Cause, Problem, SET_VARIABLES};
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::Container;
+use renew_clients::docker::swarm;
+use renew_core::config::checks::disk::OVERRIDES;
+use renew_core::config::checks::risks::MOUNT_LESS;
+use renew_core::config::discover::Omission;
+use renew_core::state::StateDir;
+use renew_reconcile::{Gap, ServiceFacts, StackFacts};
+use renew_stacks::stack::encrypted_env;
 
 /// Reports for each service if it resolves, and the traps in its stacks.
 pub fn check(

@@ -1,10 +1,10 @@
 //! Checks the programs that renew drives: git, the engine and compose.
 
 use super::finding::{Finding, output_of};
-use crate::clients::Clients;
-use crate::docker::compose::{INSTALL, UNVERSIONED};
-use crate::docker::engine::Info;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::{INSTALL, UNVERSIONED};
+use renew_clients::docker::engine::Info;
 
 /// The first git with `fetch --no-write-fetch-head`.
 const GIT_OLDEST: (u32, u32) = (2, 29);

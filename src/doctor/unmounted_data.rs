@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use super::finding::{DEADLINE, Finding, Host};
-use crate::docker::engine::Container;
-use crate::docker::unmounted::{SEARCH_LIMIT, search};
-use crate::state::StateDir;
-use crate::sys::disk::fs::real;
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::Container;
+use renew_clients::docker::unmounted::{SEARCH_LIMIT, search};
+use renew_core::state::StateDir;
 
 /// One line for each running container with such data that nobody has given up.
 pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {

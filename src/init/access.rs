@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 
 use super::draft::{Draft, Keys, absolute};
 use super::output::{Earlier, Output};
-use crate::git::remote::host_keys::SshServer;
-use crate::git::remote::unreachable::mount_for;
-use crate::git::{self, CredentialFiles, Git};
-use crate::problem::foreign::git::has_unknown_authority;
-use crate::problem::{Cause, Problem};
-use crate::sys::container;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::trust;
-use crate::sys::exec::Exec;
+use renew_base::problem::foreign::git::has_unknown_authority;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::trust;
+use renew_base::sys::exec::Exec;
+use renew_clients::git::remote::host_keys::SshServer;
+use renew_clients::git::remote::unreachable::mount_for;
+use renew_clients::git::{self, CredentialFiles, Git};
 
 impl Keys {
     pub(super) fn has_secret(&self) -> bool {

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use super::discover::tree::Tree;
 use super::draft::{Draft, GIT_DEADLINE, Keys, absolute};
 use super::{access, discover};
-use crate::config::load::FILE_NAME;
-use crate::config::value::git::repository_url;
-use crate::git::{self, CloneSource, CredentialFiles, Git, Listing, redact};
-use crate::problem::{Cause, Problem};
-use crate::stacks::source::validate::refuse_state;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::real;
-use crate::sys::exec::Exec;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::exec::Exec;
+use renew_clients::git::{self, CloneSource, CredentialFiles, Git, Listing, redact};
+use renew_core::config::load::FILE_NAME;
+use renew_core::config::value::git::repository_url;
+use renew_stacks::source::validate::refuse_state;
 
 /// The arguments of `renew init GIT-URL`. Paths are relative to the current directory.
 pub struct CloneRequest<'a> {

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::output::{Earlier, Output};
-use crate::problem::{Cause, Problem};
-use crate::sys::container::{self, ComposeOrigin, SCRIPT_NAMES};
-use crate::text::sanitize::shell_word;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container::{self, ComposeOrigin, SCRIPT_NAMES};
+use renew_base::text::sanitize::shell_word;
 
 const SCRIPT: &str = include_str!("command.sh");
 
@@ -28,7 +28,7 @@ pub(super) fn script(folder: &Path, container: &str, origin: &ComposeOrigin) -> 
 ///
 /// # Errors
 /// Fails outside the container of a daemon that compose has started, or if the file cannot be written.
-pub(crate) fn write_own() -> Result<PathBuf, Problem> {
+pub fn write_own() -> Result<PathBuf, Problem> {
     let own = container::own().filter(|own| own.runs_daemon);
     let Some((own, origin)) = own.and_then(|own| Some((own, own.compose.as_ref()?))) else {
         return Err(Problem::setup(

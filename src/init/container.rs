@@ -10,22 +10,22 @@ use super::command;
 use super::discover::tree::default_files;
 use super::draft::Draft;
 use super::output::Output;
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::config::load::FILE_NAME;
-use crate::docker::own_container::{folder_for, is_mountable, require_same, volume_line};
-use crate::docker::registry::CERTS_DIR;
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::working_tree::host_paths;
-use crate::sys::container::{
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container::{
     self, Access, ComposeOrigin, Grant, Namespace, OF_INIT, OwnContainer, OwnMount,
 };
-use crate::sys::disk::fs::real;
-use crate::sys::disk::trust;
-use crate::sys::env;
-use crate::sys::exec::Job;
-use crate::sys::sha256::sha256;
-use crate::text::sanitize::shell_word;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::trust;
+use renew_base::sys::env;
+use renew_base::sys::exec::Job;
+use renew_base::sys::sha256::sha256;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::connections::Clients;
+use renew_clients::docker::own_container::{folder_for, is_mountable, require_same, volume_line};
+use renew_clients::docker::registry::CERTS_DIR;
+use renew_core::config::Config;
+use renew_core::config::load::FILE_NAME;
+use renew_stacks::stack::working_tree::host_paths;
 
 /// The name of the compose service, and the first choice for the project and the container.
 const NAME: &str = "renew";
@@ -40,7 +40,7 @@ const SIBLINGS_MIN: usize = 3;
 const PROBE_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The compose file that `init` writes beside renew.json.
-pub(crate) struct OwnStack {
+pub struct OwnStack {
     own: &'static OwnContainer,
     /// The name of the project and of the container.
     name: String,

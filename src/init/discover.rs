@@ -15,13 +15,13 @@ use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
 use super::{patterns, profiles, sops, variables};
-use crate::config::checks::disk::OVERRIDES;
-use crate::config::value::name::{compose_project, normalised_project};
 use crate::init::discover::tree::is_hidden;
-use crate::problem::{Cause, Problem};
-use crate::sys;
-use crate::sys::disk::path::is_yaml;
 use doco_cd::Deployment;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::disk::path::is_yaml;
+use renew_core::config::checks::disk::OVERRIDES;
+use renew_core::config::value::name::{compose_project, normalised_project};
 use tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
 
 /// The compose files that are asked for, and how they refer to each other.

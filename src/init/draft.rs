@@ -10,19 +10,19 @@ use super::discover::tree::listed;
 use super::entry::{DraftService, Entry, Fields, Pattern};
 use super::output::{Earlier, Output};
 use super::selection::Selection;
-use crate::config::discover::{as_if_committed, with_working_tree};
-use crate::config::load::{SYSTEM_FILE, unit_of};
-use crate::config::state_place::LINK;
-use crate::config::{self, Config, ConfigFile, Diagnostic, Loaded};
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::DEFAULT_HOST;
-use crate::docker::own_container::require_same;
-use crate::git::{self, Git};
-use crate::problem::{Cause, Problem};
-use crate::sys;
-use crate::sys::container;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::real;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::container;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::DEFAULT_HOST;
+use renew_clients::docker::own_container::require_same;
+use renew_clients::git::{self, Git};
+use renew_core::config::discover::{as_if_committed, with_working_tree};
+use renew_core::config::load::{SYSTEM_FILE, unit_of};
+use renew_core::config::state_place::LINK;
+use renew_core::config::{self, Config, ConfigFile, Diagnostic, Loaded};
+use renew_core::decide::plan::ServiceKey;
 
 /// The time limit of git, which has to cover a first clone.
 pub const GIT_DEADLINE: Duration = Duration::from_mins(10);
@@ -38,13 +38,13 @@ pub struct Draft {
     pub notes: Vec<String>,
     /// The part of the repository that it is to describe.
     #[serde(skip)]
-    pub(crate) selection: Selection,
+    pub selection: Selection,
     /// What becomes of the files of an earlier `init`.
     #[serde(skip)]
-    pub(crate) earlier: Earlier,
+    pub earlier: Earlier,
     /// The way to the remote of a clone that exists.
     #[serde(skip)]
-    pub(crate) keys: Keys,
+    pub keys: Keys,
     /// The files that were made for it, and are of no use without it.
     #[serde(skip)]
     pub(super) made: Vec<PathBuf>,
@@ -102,7 +102,7 @@ impl Draft {
     }
 
     /// The same, where an `earlier` file may give way.
-    pub(crate) fn check_place_for(file: &ConfigFile, earlier: Earlier) -> Result<(), Problem> {
+    pub fn check_place_for(file: &ConfigFile, earlier: Earlier) -> Result<(), Problem> {
         earlier.check(&file.path)?;
         file.check_place().map_err(|distrust| {
             let message =
@@ -170,7 +170,7 @@ impl Draft {
     }
 
     /// Removes the files that were made for it.
-    pub(crate) fn abandon(&mut self) {
+    pub fn abandon(&mut self) {
         for file in self.made.drain(..) {
             let _ = Files::OWN.remove(&file);
         }
@@ -225,7 +225,7 @@ impl Draft {
     }
 
     /// Parses the draft, and makes services of the folders that its patterns match.
-    pub(crate) fn load(&self) -> Result<Loaded, Problem> {
+    pub fn load(&self) -> Result<Loaded, Problem> {
         let loaded = config::parse(self.text().as_bytes(), &self.path);
         let loaded = config::in_tree(loaded.map_err(|errors| invalid(&errors))?);
         let folders = loaded.config.folders_on_disk(&as_if_committed);
@@ -260,7 +260,7 @@ fn in_words(finding @ Diagnostic { message, hint, .. }: &Diagnostic) -> String {
 
 /// The options of `init` that open a remote. Paths are relative to the current directory.
 #[derive(Default, Clone, PartialEq)]
-pub(crate) struct Keys {
+pub struct Keys {
     pub ssh_key_file: Option<PathBuf>,
     pub token_file: Option<PathBuf>,
     /// The fingerprint that the ssh server must have.

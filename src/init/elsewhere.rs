@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use super::selection::Selection;
-use crate::clients::Clients;
-use crate::sys::container::{self, Access, OwnMount};
-use crate::sys::disk::fs::real;
-use crate::text::sanitize::shell_word;
+use renew_base::sys::container::{self, Access, OwnMount};
+use renew_base::sys::disk::fs::real;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::connections::Clients;
 
 /// Notes those stacks, with the command that takes them over. A host without an engine has none.
-pub(crate) fn note_other_clones(
+pub fn note_other_clones(
     clients: &Clients<'_>,
     selection_without_url: &Selection,
     draft: &mut Draft,

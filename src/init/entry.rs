@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::discover::tree::{folder_of, name_of};
-use crate::config::discover;
-use crate::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
-use crate::config::may_be_folder;
-use crate::config::value::path::FOLDER;
+use renew_core::config::discover;
+use renew_core::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
+use renew_core::config::may_be_folder;
+use renew_core::config::value::path::FOLDER;
 
 /// The `mode` in which nothing is changed.
 pub const OBSERVE: &str = "observe";

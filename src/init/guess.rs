@@ -7,13 +7,13 @@ use super::discover;
 use super::discover::inactive;
 use super::discover::tree::{SAMPLES, Tree, folder_of, is_called, is_hidden, name_of};
 use super::draft::Draft;
-use crate::config::discover::AllStacks;
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::path::is_yaml;
-use crate::text::yaml::may_be_stack;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::yaml::may_be_stack;
+use renew_core::config::discover::AllStacks;
 
 /// Finds the stacks among the `files` below `top`, for whichever host.
-pub(crate) fn guess_stacks(top: &Path, files: &BTreeSet<PathBuf>) -> Result<AllStacks, Problem> {
+pub fn guess_stacks(top: &Path, files: &BTreeSet<PathBuf>) -> Result<AllStacks, Problem> {
     let tree = Tree { top: top.to_owned(), files: files.clone() };
     let mut draft = Draft::new(&top.join("renew.json"), "");
     match discover::add_services(&tree, name_of(top), &mut draft) {

@@ -10,8 +10,6 @@ mod discover;
 mod draft;
 mod elsewhere;
 mod entry;
-#[cfg(test)]
-pub(crate) mod fuzz;
 mod guess;
 
 mod outdated;
@@ -28,29 +26,29 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub use clone::{CloneRequest, from_url};
-pub(crate) use command::write_own as write_command;
-pub(crate) use container::OwnStack;
+pub use command::write_own as write_command;
+pub use container::OwnStack;
 pub use draft::Draft;
-pub(crate) use draft::Keys;
-pub(crate) use elsewhere::note_other_clones;
-pub(crate) use guess::guess_stacks;
+pub use draft::Keys;
+pub use elsewhere::note_other_clones;
+pub use guess::guess_stacks;
 
-pub(crate) use outdated::configure as configure_outdated;
-pub(crate) use output::Earlier;
-pub(crate) use selection::Selection;
-pub(crate) use settle::{review_running, store_pending};
-pub(crate) use sops::note_unread as note_unread_secrets;
+pub use outdated::configure as configure_outdated;
+pub use output::Earlier;
+pub use selection::Selection;
+pub use settle::{review_running, store_pending};
+pub use sops::note_unread as note_unread_secrets;
 
-use crate::clients::Clients;
-use crate::config::tree_top;
-use crate::docker::swarm;
 use crate::doctor::{self, Host};
-use crate::git;
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::text_or_empty;
 use discover::tree::{TEXT_BYTES_MAX, Tree, name_of};
 use draft::GIT_DEADLINE;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_clients::connections::Clients;
+use renew_clients::docker::swarm;
+use renew_clients::git;
+use renew_core::config::tree_top;
 use running::RunningStack;
 
 /// Fills a draft with the compose projects of one working tree: the one around `cwd` if it has

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use super::discover::tree::{Tree, name_of};
 use super::draft::{Draft, GIT_DEADLINE};
-use crate::clients::Clients;
-use crate::git;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::git;
 
 const MONDAY_MORNING: &str = "0 8 * * 1";
 
@@ -14,7 +14,7 @@ const MONDAY_MORNING: &str = "0 8 * * 1";
 ///
 /// # Errors
 /// Fails if the working tree cannot be listed.
-pub(crate) fn configure(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
+pub fn configure(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
     let git = git::open(&draft.load()?.config.repo.dir, GIT_DEADLINE, clients.exec.as_ref())?;
     if !Tree::of(&git)?.files.iter().any(|file| is_of_bot(file)) {
         draft.outdated.insert("schedule", MONDAY_MORNING.to_owned());

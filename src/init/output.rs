@@ -3,13 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::{self, container};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::{self, container};
 
 /// What becomes of a file that has the place of a new one.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Earlier {
+pub enum Earlier {
     /// It stays, and the new one is refused.
     #[default]
     Stays,

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use super::discover::tree::{Tree, folder_of, is_hidden, name_of};
 use super::draft::Draft;
 use super::entry::{DraftService, Layout, Pattern, service_name};
-use crate::config::default_files;
-use crate::config::value::name::NAME;
-use crate::sys::disk::path::is_yaml;
+use renew_base::sys::disk::path::is_yaml;
+use renew_core::config::default_files;
+use renew_core::config::value::name::NAME;
 
 /// From this number on, sibling folders of stacks get one pattern for all.
 const GROUPS_MIN: usize = 4;

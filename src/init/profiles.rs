@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::discover::tree::Tree;
 use super::draft::Draft;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
 
 /// Writes the profiles of `--profile`, and notes the others.
 ///

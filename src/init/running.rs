@@ -12,17 +12,17 @@ use super::discover::tree::{Tree, default_files, listed};
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::selection::Selection;
-use crate::clients::Clients;
-use crate::config::tree_top;
-use crate::docker::compose::Scope;
-use crate::docker::engine::{Container, State};
-use crate::docker::reference::Reference;
-use crate::git::{self, Git};
-use crate::problem::Problem;
-use crate::reconcile::is_made_here;
-use crate::sys::container;
-use crate::sys::disk::fs::real;
-use crate::text::sanitize::shell_word;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_base::sys::disk::fs::real;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::Scope;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::reference::Reference;
+use renew_clients::git::{self, Git};
+use renew_core::config::tree_top;
+use renew_reconcile::is_made_here;
 
 /// The time limit of `docker compose config`.
 const DEADLINE: Duration = Duration::from_secs(60);

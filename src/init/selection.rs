@@ -4,19 +4,19 @@ use std::path::{Path, PathBuf};
 
 use super::discover::inactive;
 use super::discover::tree::{Tree, folder_of, is_hidden, name_of};
-use crate::problem::{Cause, Problem};
-use crate::sys;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::normal;
-use crate::text::sanitize::shell_word;
-use crate::text::suggest::nearest;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::normal;
+use renew_base::text::sanitize::shell_word;
+use renew_base::text::suggest::nearest;
 
 /// A message offers no more commands than this.
 const OFFERS_MAX: usize = 6;
 
 /// What the operator has chosen. Without any choice, everything is taken.
 #[derive(Default)]
-pub(crate) struct Selection {
+pub struct Selection {
     /// The values of `--only`: folders, or the files of a stack.
     pub only: Vec<PathBuf>,
     /// The values of `--file`: names that count in every folder, or paths.

@@ -2,15 +2,14 @@
 
 use super::draft::Draft;
 use super::sops;
-use crate::clients::Clients;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Reason, Step};
-use crate::docker::own_container::CANNOT_SEE;
-use crate::problem::{Cause, Owner, Problem};
-use crate::reconcile;
-use crate::reconcile::ServiceReport;
-use crate::reconcile::{PassRequest, Report};
-use crate::state::StateDir;
+use renew_base::problem::{Cause, Owner, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::own_container::CANNOT_SEE;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, Reason, Step};
+use renew_core::state::StateDir;
+use renew_reconcile::ServiceReport;
+use renew_reconcile::{PassRequest, Report};
 
 /// Leaves out the services that cannot be planned, and notes what the others have pending.
 ///
@@ -127,8 +126,8 @@ fn plan(clients: &Clients<'_>, draft: &Draft) -> Result<Report, Problem> {
     if draft.services.is_empty() {
         return Ok(Report::default());
     }
-    let config = reconcile::with_incoming_folders(clients, draft.load()?.config);
-    let report = reconcile::plan(clients, &PassRequest::for_all(&config));
+    let config = renew_reconcile::with_incoming_folders(clients, draft.load()?.config);
+    let report = renew_reconcile::plan(clients, &PassRequest::for_all(&config));
     if clients.cancel.is_set() { Err(Problem::interrupted()) } else { Ok(report) }
 }
 

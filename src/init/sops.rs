@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::discover::tree::{Tree, folder_of, is_called, listed, name_of};
 use super::draft::Draft;
-use crate::problem::Problem;
-use crate::problem::foreign::decrypt::{SopsFormat, extension_if_sops, sops_format};
-use crate::stacks::stack::encrypted_env;
-use crate::sys::container;
-use crate::sys::disk::path::{is_yaml, normal};
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::decrypt::{SopsFormat, extension_if_sops, sops_format};
+use renew_base::sys::container;
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_stacks::stack::encrypted_env;
 
 const COMMAND: [&str; 2] = ["sops", "-d"];
 /// Words in the name of a file whose values are not for a server.
@@ -96,7 +96,7 @@ pub fn postpone(problem: &Problem, draft: &mut Draft) -> bool {
 ///
 /// # Errors
 /// Fails if the draft is invalid.
-pub(crate) fn note_unread(draft: &mut Draft) -> Result<(), Problem> {
+pub fn note_unread(draft: &mut Draft) -> Result<(), Problem> {
     let config = draft.load()?.config;
     draft.note_all(config.here().flat_map(|it| encrypted_env::unread(it, &config.repo.dir)));
     Ok(())

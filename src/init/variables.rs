@@ -8,10 +8,10 @@ use super::discover::tree::{PRODUCTION, SAMPLES, Tree, folder_of, is_called, lis
 use super::draft::Draft;
 use super::entry::DraftService;
 use super::sops::{self, NOT_FOR_USE};
-use crate::config::value::path::FOLDER;
-use crate::problem::foreign::decrypt::{is_locked, is_vault};
-use crate::sys::disk::path::is_yaml;
-use crate::text::dotenv::assignments;
+use renew_base::problem::foreign::decrypt::{is_locked, is_vault};
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::dotenv::assignments;
+use renew_core::config::value::path::FOLDER;
 
 /// Sets up decryption and `variable_files`.
 pub fn configure(tree: &Tree, draft: &mut Draft) {

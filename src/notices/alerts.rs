@@ -10,11 +10,11 @@ use super::markup::Markup;
 use super::preset::{Message, Notice};
 use super::select::{alerts_of, raises, resolved};
 use super::text::heading;
-use crate::config::{Config, Notify, NotifyKind};
-use crate::events::{self, EventLevel, EventName, OpenProblem};
-use crate::state::events::receivers::{Alert, AlertId, AlertStage};
-use crate::sys::env::hostname;
-use crate::text::sanitize::one_line;
+use renew_base::sys::env::hostname;
+use renew_base::text::sanitize::one_line;
+use renew_core::config::{Config, Notify, NotifyKind};
+use renew_core::events::{self, EventLevel, EventName, OpenProblem};
+use renew_core::state::events::receivers::{Alert, AlertId, AlertStage};
 
 /// Alertmanager ends an alert that has not been repeated for this many ticks, within these bounds.
 const LIFETIME_TICKS: usize = 4;

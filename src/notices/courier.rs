@@ -7,15 +7,15 @@ use super::deliver::{Miss, Post, Worked};
 use super::preset::Notice;
 use super::select::is_forge;
 use super::{alerts, forge, host_status};
-use crate::config::sections::notify::HeaderSource;
-use crate::config::{Config, Notify, NotifyKind, NotifyTarget};
-use crate::state::StateDir;
-use crate::state::events::receivers;
-use crate::state::events::receivers::ReceiverState;
-use crate::sys::disk::fs::real;
-use crate::sys::sha256::sha256;
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::Clock;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::sha256::sha256;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::sections::notify::HeaderSource;
+use renew_core::config::{Config, Notify, NotifyKind, NotifyTarget};
+use renew_core::state::StateDir;
+use renew_core::state::events::receivers;
+use renew_core::state::events::receivers::ReceiverState;
 
 /// The memory of a receiver.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,12 +34,12 @@ pub(super) fn keeps(receiver: &Notify) -> Keeps {
 }
 
 /// Returns true if a receiver holds alerts or statuses, which may need a catch-up.
-pub(crate) fn keeps_state(receiver: &Notify) -> bool {
+pub fn keeps_state(receiver: &Notify) -> bool {
     keeps(receiver) != Keeps::Nothing
 }
 
 /// Returns true if a catch-up has anything to send to a receiver.
-pub(crate) fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -> bool {
+pub fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -> bool {
     match keeps(receiver) {
         Keeps::Nothing => false,
         Keeps::Alerts => {

@@ -10,16 +10,16 @@ use chrono::DateTime;
 
 use super::fit::cut;
 use super::preset::Message;
-use crate::config::sections::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
-use crate::config::value::choice::NotifyMethod;
-use crate::config::{Config, HttpUrl, Notify, NotifyKind, NotifyTarget};
-use crate::secrets::{self, SecretScope, Secrets};
-use crate::sys::disk::trust;
-use crate::sys::disk::trust::Owners;
-use crate::sys::env;
-use crate::sys::exec::{self, Exec, Exit, Job};
-use crate::sys::net::http::{Client, Head, Http, HttpError, Method, Request};
-use crate::sys::time::clock::Clock;
+use renew_base::secrets::{self, SecretScope, Secrets};
+use renew_base::sys::disk::trust;
+use renew_base::sys::disk::trust::Owners;
+use renew_base::sys::env;
+use renew_base::sys::exec::{self, Exec, Exit, Job};
+use renew_base::sys::net::http::{Client, Head, Http, HttpError, Method, Request};
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::sections::notify::{HeaderSource, ROUTING_KEY_HEADER, read_secret};
+use renew_core::config::value::choice::NotifyMethod;
+use renew_core::config::{Config, HttpUrl, Notify, NotifyKind, NotifyTarget};
 
 /// The time limit of one try.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -302,7 +302,7 @@ fn run_command(
     // Any argument may be a token, and the debug log shows command lines.
     let (mut tokens, _scope) = (Secrets::default(), SecretScope::open());
     args.iter().for_each(|arg| tokens.add(arg));
-    if log::log_enabled!(target: "renew::sys::exec", log::Level::Debug) {
+    if log::log_enabled!(target: "renew_base::sys::exec", log::Level::Debug) {
         secrets::know(tokens.clone());
     }
     job.stdin = Some(message.payload(receiver.kind, "").1.into());

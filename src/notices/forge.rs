@@ -5,13 +5,13 @@ use serde_json::json;
 
 use super::deliver::{Miss, Post, Worked};
 use super::preset::Message;
-use crate::config::{Config, NotifyKind};
-use crate::decide::outcome::Outcome;
-use crate::state::StoredKey::Known;
-use crate::state::events::receivers::PendingStatus;
-use crate::state::repository::head::Head;
-use crate::state::repository::pushed;
-use crate::state::{History, StateDir};
+use renew_core::config::{Config, NotifyKind};
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::events::receivers::PendingStatus;
+use renew_core::state::repository::head::Head;
+use renew_core::state::repository::pushed;
+use renew_core::state::{History, StateDir};
 
 /// The state of a commit on this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

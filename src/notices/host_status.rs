@@ -10,15 +10,15 @@ use super::deliver::{Miss, Post};
 use super::fit::cut;
 use super::forge::{self, CommitState};
 use super::markup::Markup;
-use crate::answers::{CommitAnswer, Verified};
-use crate::config::Config;
-use crate::decide::answers::CommitResult;
-use crate::state::StateDir;
-use crate::state::StoredKey::Known;
-use crate::state::events::receivers::{PendingStatus, ReceiverState, SentStatus};
-use crate::state::repository::head::Head;
-use crate::sys::env::hostname;
-use crate::text::sanitize::one_line;
+use renew_base::sys::env::hostname;
+use renew_base::text::sanitize::one_line;
+use renew_core::answers::{CommitAnswer, Verified};
+use renew_core::config::Config;
+use renew_core::decide::answers::CommitResult;
+use renew_core::state::StateDir;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::events::receivers::{PendingStatus, ReceiverState, SentStatus};
+use renew_core::state::repository::head::Head;
 
 /// The time for which a refused status is no reason to call the forge again.
 const REFUSAL_PAUSE: TimeDelta = TimeDelta::minutes(15);

@@ -1,7 +1,7 @@
 //! Keeps text from commits and containers from being read as markup. A chat must find no mention
 //! and no masked link in it, also after a relay such as Apprise or Alertmanager.
 
-use crate::config::NotifyKind;
+use renew_core::config::NotifyKind;
 
 /// A zero width space: it ends a token for a parser, and shows nothing.
 const BREAK: char = '\u{200b}';

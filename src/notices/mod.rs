@@ -19,11 +19,11 @@ mod select;
 mod test_notice;
 mod text;
 
-pub(crate) use courier::{is_behind, keeps_state};
+pub use courier::{is_behind, keeps_state};
 pub use outbox::Outbox;
-pub(crate) use select::is_forge;
+pub use select::is_forge;
 pub use select::is_wanted;
-pub(crate) use test_notice::{TestResult, test_receivers};
+pub use test_notice::{TestResult, test_receivers};
 
 #[cfg(test)]
 mod tests;

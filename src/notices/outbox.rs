@@ -10,14 +10,14 @@ use super::courier;
 use super::deliver::{PAUSES, Post, daemon_pauses};
 use super::preset::Notice;
 use super::select::{is_forge, is_told_by, is_wanted};
-use crate::config::{Config, Notify, NotifyTarget};
-use crate::events::{self, Concern, Event, EventLine, EventName};
-use crate::state::StateDir;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::lock::Lock;
-use crate::sys::exec::SystemExec;
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::Clock;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::exec::SystemExec;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{Config, Notify, NotifyTarget};
+use renew_core::events::{self, Concern, Event, EventLine, EventName};
+use renew_core::state::StateDir;
 
 /// The most notices that wait for one receiver. Beyond it, the oldest are dropped.
 const QUEUE_MAX: usize = 100;
@@ -70,7 +70,7 @@ impl Outbox {
     }
 
     /// The same for a daemon, which can try a notice for longer.
-    pub(crate) fn for_daemon(clock: Arc<dyn Clock>) -> Arc<Outbox> {
+    pub fn for_daemon(clock: Arc<dyn Clock>) -> Arc<Outbox> {
         Outbox::of(Owner::Daemon, clock)
     }
 
@@ -111,7 +111,7 @@ impl Outbox {
     }
 
     /// Has the receivers that keep state brought in step with the host, and returns at once.
-    pub(crate) fn catch_up(self: &Arc<Self>, config: &Arc<Config>) {
+    pub fn catch_up(self: &Arc<Self>, config: &Arc<Config>) {
         for (index, receiver) in config.notify.iter().enumerate() {
             // The notices in a queue may change what is due.
             let is_busy =
@@ -123,7 +123,7 @@ impl Outbox {
     }
 
     /// The same for the forges, whose own threads find out if anything is due.
-    pub(crate) fn wake_forges(self: &Arc<Self>, config: &Arc<Config>) {
+    pub fn wake_forges(self: &Arc<Self>, config: &Arc<Config>) {
         for (index, _) in config.notify.iter().enumerate().filter(|(_, it)| is_forge(it)) {
             self.enqueue(index, config, |queue| queue.catches_up = true);
         }

@@ -8,10 +8,10 @@ use super::fit::{Piece, Role, fit, join};
 use super::markup::Markup;
 use super::select::is_for_people;
 use super::text;
-use crate::config::{HttpUrl, Notify, NotifyKind, hints};
-use crate::events::{EventLevel, EventLine, EventName};
-use crate::sys::net::http::escape;
-use crate::text::sanitize::one_line;
+use renew_base::sys::net::http::escape;
+use renew_base::text::sanitize::one_line;
+use renew_core::config::{HttpUrl, Notify, NotifyKind, hints};
+use renew_core::events::{EventLevel, EventLine, EventName};
 
 /// The flag of a Discord message that turns the previews of links off.
 const SUPPRESS_EMBEDS: u8 = 4;

@@ -1,7 +1,7 @@
 //! Decides which receivers hear of an event.
 
-use crate::config::{Notify, NotifyKind, NotifyOn, NotifyTarget};
-use crate::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
+use renew_core::config::{Notify, NotifyKind, NotifyOn, NotifyTarget};
+use renew_core::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
 
 /// Returns true if the receiver gets a notice of this line. A forge follows the state instead.
 pub fn is_wanted(receiver: &Notify, line: &EventLine) -> bool {
@@ -35,7 +35,7 @@ pub(super) fn is_told_by(receiver: &Notify, change: &EventLine, recovery: &Event
 }
 
 /// Returns true if a receiver takes the statuses of commits.
-pub(crate) fn is_forge(receiver: &Notify) -> bool {
+pub fn is_forge(receiver: &Notify) -> bool {
     matches!(receiver.kind, NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab)
 }
 

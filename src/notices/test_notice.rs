@@ -7,26 +7,22 @@ use super::courier::{Keeps, keeps};
 use super::deliver::Post;
 use super::preset::Notice;
 use super::select::is_for_people;
-use crate::config::{Config, Notify};
-use crate::events::{EventLevel, EventLine, EventName};
-use crate::secrets::hide;
-use crate::sys::env::hostname;
-use crate::sys::exec::Exec;
-use crate::sys::time::clock::Clock;
+use renew_base::secrets::hide;
+use renew_base::sys::env::hostname;
+use renew_base::sys::exec::Exec;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{Config, Notify};
+use renew_core::events::{EventLevel, EventLine, EventName};
 
 /// The end of one receiver's test, with words that hold no secret.
-pub(crate) enum TestResult {
+pub enum TestResult {
     Delivered(String),
     Failed(String),
     Skipped(&'static str),
 }
 
 /// Tests all receivers at once. The results are in the order of `notify`.
-pub(crate) fn test_receivers(
-    config: &Config,
-    exec: &dyn Exec,
-    clock: &dyn Clock,
-) -> Vec<TestResult> {
+pub fn test_receivers(config: &Config, exec: &dyn Exec, clock: &dyn Clock) -> Vec<TestResult> {
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for (index, receiver) in config.notify.iter().enumerate() {

@@ -14,12 +14,12 @@ mod cuts;
 mod forges;
 mod receivers;
 
-use crate::config::{self, Config, NotifyKind};
-use crate::events::{self, EventLine};
-use crate::state::StateDir;
-use crate::sys::net::http::fake;
-use crate::sys::net::http::fake::{Asked, Log};
-use crate::sys::time::clock::Clock;
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{self, Config, NotifyKind};
+use renew_core::events::{self, EventLine};
+use renew_core::state::StateDir;
+use renew_test_kit::fake_http;
+use renew_test_kit::fake_http::{Asked, Log};
 
 const COMMIT: &str = "4f1c2ab90d7e0000000000000000000000000000";
 const TITLE: &str = "alpha: shop rolled back";
@@ -94,7 +94,8 @@ fn recovered(from: &str) -> EventLine {
 }
 
 fn server(status: u16, headers: &'static [(&str, &str)]) -> (String, Log) {
-    let (port, log) = fake::tcp(move |asked, out| fake::answer(out, status, headers, &asked.line));
+    let (port, log) =
+        fake_http::tcp(move |asked, out| fake_http::answer(out, status, headers, &asked.line));
     (format!("http://127.0.0.1:{port}"), log)
 }
 
@@ -300,8 +301,8 @@ fn tries_are_bounded_and_the_error_shows_no_token() {
 fn a_404_is_tried_again_only_if_the_receiver_has_worked_and_by_a_daemon_for_five_minutes() {
     let statuses = Arc::new(Mutex::new(Vec::new()));
     let script = Arc::clone(&statuses);
-    let (port, log) = fake::tcp(move |_, out| {
-        fake::answer(out, script.lock().unwrap().pop().unwrap_or(404), &[], "");
+    let (port, log) = fake_http::tcp(move |_, out| {
+        fake_http::answer(out, script.lock().unwrap().pop().unwrap_or(404), &[], "");
     });
     let mut host = Host::new(json!([{ "url": format!("http://127.0.0.1:{port}/in") }]));
     let mut send = |outbox: fn(Arc<dyn Clock>) -> Arc<Outbox>, answers: &[u16]| {
@@ -335,10 +336,10 @@ fn a_command_gets_the_notice_on_its_input() {
 fn a_full_queue_drops_its_oldest_notices() {
     let (gate, (arrived, arrival)) = (Arc::new(Mutex::new(())), channel());
     let (closed, shared) = (gate.lock().unwrap(), Arc::clone(&gate));
-    let (port, log) = fake::tcp(move |_, out| {
+    let (port, log) = fake_http::tcp(move |_, out| {
         arrived.send(()).unwrap();
         drop(shared.lock());
-        fake::answer(out, 200, &[], "");
+        fake_http::answer(out, 200, &[], "");
     });
     let host = Host::new(json!([{ "url": format!("http://127.0.0.1:{port}/") }]));
     host.outbox.post(&host.config, &failed());

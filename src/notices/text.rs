@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
-use crate::config::sections::notify::TITLE;
-use crate::events::{EventLevel, EventLine, EventName};
-use crate::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
-use crate::state::snapshots::in_brief;
-use crate::text::sanitize::{one_line, short_id};
+use renew_base::text::sanitize::{one_line, short_id};
+use renew_core::config::sections::notify::TITLE;
+use renew_core::events::{EventLevel, EventLine, EventName};
+use renew_core::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
+use renew_core::state::snapshots::in_brief;
 
 /// Length at which the title is cut. A header of a mail ends at 998 (RFC 5322, section 2.1.1).
 const TITLE_BYTES_MAX: usize = 250;

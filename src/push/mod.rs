@@ -6,8 +6,6 @@
 //! - [`protocol`], [`invitation`]: the messages of both.
 //! - [`pki`]: certificates, and the TLS configurations that check them.
 
-#[cfg(test)]
-pub(crate) mod fuzz;
 pub mod host;
 pub mod invitation;
 pub mod pki;

@@ -6,10 +6,10 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::pki::trust::is_name;
-use crate::config::SELF_LEASE;
 use crate::control::http::RequestHead;
-use crate::problem::{Cause, Problem};
 use crate::status::UpdateStatus;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::SELF_LEASE;
 
 /// The port of a host whose address names none.
 pub const DEFAULT_PORT: u16 = 8766;
@@ -85,7 +85,7 @@ pub fn preferred_wait(head: &RequestHead) -> Duration {
 }
 
 /// The problem of a path that a host does not serve.
-pub(crate) fn no_route() -> Problem {
+pub fn no_route() -> Problem {
     Problem::setup(Cause::NotFound, "there is no such route", "see docs/push.md")
 }
 
@@ -183,7 +183,7 @@ pub enum Remedy {
 
 impl Remedy {
     /// The service that it is for.
-    pub(crate) fn service(&self) -> &str {
+    pub fn service(&self) -> &str {
         let (Remedy::Retry { service }
         | Remedy::Accept { service }
         | Remedy::Approve { service, .. }
@@ -194,7 +194,7 @@ impl Remedy {
     }
 
     /// Returns true if a run of the service follows, since nobody types a sync on the host.
-    pub(crate) fn has_run(&self) -> bool {
+    pub fn has_run(&self) -> bool {
         match self {
             Remedy::Retry { service } => service != SELF_LEASE,
             Remedy::Accept { .. } | Remedy::Approve { .. } | Remedy::Resume { .. } => true,

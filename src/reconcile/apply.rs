@@ -34,13 +34,15 @@ mod work;
 
 use std::collections::BTreeMap;
 
-use crate::decide::plan::{Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties};
-use crate::docker::compose::Scope;
-use crate::maps::IntoMap;
-use crate::reconcile::preflight::handover_sequence::with_handover_order;
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::wait::{Halt, Resumable};
+use crate::preflight::handover_sequence::with_handover_order;
+use crate::preflight::quorum_gate::stops;
+use crate::verify::{Verdict, Verdicts};
+use renew_base::maps::IntoMap;
+use renew_clients::docker::compose::Scope;
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::plan::{
+    Action, Sequence, ServiceKey, Step, Ties, needs, stack_order, ties,
+};
 use stack_waves::StackWaves;
 use work::StackWork;
 

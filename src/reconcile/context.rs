@@ -14,21 +14,21 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::clients::Clients;
-use crate::clients::freshness::Freshness;
-use crate::config::Config;
-use crate::config::discover::Moved;
-use crate::docker::compose::Compose;
-use crate::git::{Commit, Git};
-use crate::problem::Problem;
-use crate::reconcile::report::{Commits, Report};
-use crate::stacks::resolve::{Resolver, ResolverMemory, Revision};
-use crate::stacks::source::folders::Folders;
-use crate::stacks::source::worktree::{TreeMemory, Worktree};
-use crate::stacks::stack::Stack;
-use crate::state::repository::head::Head;
-use crate::state::{Loaded, StateDir};
-use crate::sys;
+use crate::report::{Commits, Report};
+use renew_base::problem::Problem;
+use renew_base::sys;
+use renew_clients::connections::Clients;
+use renew_clients::connections::freshness::Freshness;
+use renew_clients::docker::compose::Compose;
+use renew_clients::git::{Commit, Git};
+use renew_core::config::Config;
+use renew_core::config::discover::Moved;
+use renew_core::state::repository::head::Head;
+use renew_core::state::{Loaded, StateDir};
+use renew_stacks::resolve::{Resolver, ResolverMemory, Revision};
+use renew_stacks::source::folders::Folders;
+use renew_stacks::source::worktree::{TreeMemory, Worktree};
+use renew_stacks::stack::Stack;
 use run_queue::RunQueue;
 use shared_projects::SharedProjects;
 
@@ -61,13 +61,13 @@ pub struct Context<'a> {
     pub declared: RefCell<BTreeMap<String, DeclaredStacks>>,
     /// The record (a service's state file) that a run has loaded last, by which the run can tell
     /// that it has nothing new to store.
-    pub(crate) loaded: RefCell<Option<Loaded>>,
+    pub loaded: RefCell<Option<Loaded>>,
     /// Cache of [`Context::directories`].
     pub directories: OnceCell<Arc<BTreeSet<String>>>,
     /// The newest commit, in a pass that has noted it.
-    pub(crate) head: Option<Arc<Head>>,
+    pub head: Option<Arc<Head>>,
     /// Looks for a newer commit while a run waits for a site, in a pass that follows the branch.
-    pub(crate) search_fix: Option<fix_search::Search>,
+    pub search_fix: Option<fix_search::Search>,
     /// The configuration of this pass.
     pub config: &'a Config,
     /// The working tree.

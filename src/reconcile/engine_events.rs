@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::decide::plan::ServiceKey;
-use crate::decide::timing::debounce::{Debounce, Lifecycle, QUIET};
-use crate::decide::timing::restarts::Restarts;
-use crate::docker::compose_process::ComposeProcess;
-use crate::docker::engine::{EngineSubscription, LiveEvent, State};
-use crate::problem::{Cause, Problem};
-use crate::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stoppable_wait::{StoppableWait, Woken};
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose_process::ComposeProcess;
+use renew_clients::docker::engine::{EngineSubscription, LiveEvent, State};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::timing::debounce::{Debounce, Lifecycle, QUIET};
+use renew_core::decide::timing::restarts::Restarts;
 
 /// The time after which a new listener lists the containers once, to find faults from before it
 /// listened. The delay lets the runs at the daemon's start go first.
@@ -44,7 +44,7 @@ pub fn listen_to_engine(
 
 /// Like `listen_to_engine`, and also calls `watch` to poll the health checks: after the first
 /// minute, a minute after a fault, when a container turns unhealthy, and after the pause that `watch` last returned.
-pub(crate) fn listen_and_watch(
+pub fn listen_and_watch(
     clients: &Clients<'_>,
     listener: &FaultListener<'_>,
     watch: &dyn Fn() -> Option<Duration>,

@@ -16,22 +16,22 @@ pub mod task;
 
 use std::time::Duration;
 
-use crate::clients::{Clients, Urgency};
-use crate::config::{Config, Service};
-use crate::decide::timing::backoff;
-use crate::docker::engine::{ContainerId, State, create_helper, log_tail, remove_helper};
-use crate::problem::{HELPER_AT_WORK, HELPER_FAILED, Problem, Trouble};
-use crate::stacks::stack::own;
-use crate::state::StateDir;
-use crate::state::runs::running_change::RunningChange;
-use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::helper::{HelperRequest, SkippedDelays, log_path, store_log};
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::sys::container::{self, ComposeOrigin};
-use crate::wait::{LockWait, Resumable};
+use renew_base::problem::{HELPER_AT_WORK, HELPER_FAILED, Problem, Trouble};
+use renew_base::sys::container::{self, ComposeOrigin};
+use renew_clients::connections::{Clients, Urgency};
+use renew_clients::docker::engine::{ContainerId, State, create_helper, log_tail, remove_helper};
+use renew_clients::wait::{LockWait, Resumable};
+use renew_core::config::{Config, Service};
+use renew_core::decide::timing::backoff;
+use renew_core::state::StateDir;
+use renew_core::state::runs::running_change::RunningChange;
+use renew_core::state::self_update::backup::StateBackup;
+use renew_core::state::self_update::helper::{HelperRequest, SkippedDelays, log_path, store_log};
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_stacks::stack::own;
 
 /// The first argument of the helper's process. The configuration file and the service follow.
-pub(crate) const HELPER_FLAG: &str = "--helper-update-container";
+pub const HELPER_FLAG: &str = "--helper-update-container";
 
 /// A helper that the engine has restarted this often is in a crash loop.
 const RESTARTS_MAX: u64 = 8;
@@ -157,7 +157,7 @@ pub fn await_verdict(clients: &Clients<'_>, config: &Config, wait: &mut LockWait
 }
 
 /// Returns true if a helper may have to bring an older version of renew back.
-pub(crate) fn may_roll_back(state: &StateDir) -> bool {
+pub fn may_roll_back(state: &StateDir) -> bool {
     request_of_another(state).is_some()
 }
 

@@ -17,8 +17,8 @@ pub mod tags;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::Action;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::Action;
 
 /// The problem of each image that cannot be pulled or built, by reference.
 pub type UnavailableImages = BTreeMap<String, Problem>;
@@ -31,8 +31,8 @@ pub fn images_to_pull(actions: &[Action]) -> BTreeSet<&String> {
 
 /// A record of one compose service with a `current` image id and space-separated `previous` ones.
 #[cfg(test)]
-fn record_with_images(current: &str, previous: &str) -> crate::state::Record {
-    use crate::state::{Record, ServiceRecord};
+fn record_with_images(current: &str, previous: &str) -> renew_core::state::Record {
+    use renew_core::state::{Record, ServiceRecord};
 
     let mut record = Record::default();
     let service = ServiceRecord { image_id: current.to_owned(), ..ServiceRecord::default() };

@@ -38,28 +38,28 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{
-    Action, ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed,
-    ServiceKey,
-};
-use crate::docker::engine::{Container, Outgoing, State};
-use crate::docker::temporary_name::is_temporary;
-use crate::problem::Problem;
-use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::context::Context;
-use crate::stacks::model::inside;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::builds::Sources;
-use crate::state::repository::torn_files;
-use crate::state::{Record, ServiceRecord};
+use crate::context::Context;
 use definition::{definition_of, has_files, made_from};
 use health::{crash_loop, waived_checks};
 use images::aging::Aging;
 use images::{ImageScan, builds, origin};
 use orphans::StoppedOrphans;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Outgoing, State};
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::config::Service;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
+    Action, ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed,
+    ServiceKey,
+};
+use renew_core::state::repository::torn_files;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::inside;
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::builds::Sources;
 use sharing::Joins;
 use stops::Stops;
 

@@ -23,21 +23,21 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::config::Config;
-use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::stops::last_look;
-use crate::reconcile::pass::removed_services::carry_over;
-use crate::state::record::stops::Look;
-use crate::state::runs::running_change::RunningChange;
-use crate::state::runs::wanted_rollback;
-use crate::state::sites::KnownSites;
-use crate::state::{
+use crate::observe::stops::last_look;
+use crate::pass::removed_services::carry_over;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::Config;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::record::stops::Look;
+use renew_core::state::runs::running_change::RunningChange;
+use renew_core::state::runs::wanted_rollback;
+use renew_core::state::sites::KnownSites;
+use renew_core::state::{
     Attempt, CopyStage, DataCopy, Delays, Hold, OrderStage, Record, Release, RollbackOrder,
     ServiceLock, StateDir, releases,
 };
-use crate::sys::exec::Cancel;
-use crate::sys::time::clock::{Clock, SystemClock};
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
 /// true if the record changed.
@@ -62,7 +62,7 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
-pub(crate) fn start(config: &Config, service: &str, now: DateTime<Utc>) -> Result<(), Problem> {
+pub fn start(config: &Config, service: &str, now: DateTime<Utc>) -> Result<(), Problem> {
     let (state, lock) = lock_service(config, service)?;
     let record = state.record(service)?;
     let Look { boot, claimed, .. } = last_look(&record, now);
@@ -142,7 +142,7 @@ fn lock_for_rollback(
 ///
 /// Returns the given release, or else the one before a change that is under way. That is chosen now,
 /// because the change may end in any way before the command gets its turn.
-pub(crate) fn announce_rollback(
+pub fn announce_rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
@@ -388,13 +388,13 @@ fn choose<'r>(
 
 #[cfg(test)]
 mod tests {
-    use crate::decide::plan::ServiceKey;
+    use renew_core::decide::plan::ServiceKey;
     use std::collections::{BTreeMap, BTreeSet};
 
     use chrono::DateTime;
 
     use super::reopen_attempts;
-    use crate::state::{Attempt, Quarantine, Record, ServiceRecord};
+    use renew_core::state::{Attempt, Quarantine, Record, ServiceRecord};
 
     /// Whose containers renew takes for proven depends on what it believes to have begun last.
     #[test]

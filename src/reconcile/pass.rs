@@ -22,20 +22,20 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::discover::unclaimed;
-use crate::config::{Config, Service};
-use crate::git::Git;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::report::{Commits, Report, ServiceReport};
-use crate::reconcile::run;
-use crate::reconcile::run::scope::{RunKind, RunScope};
-use crate::stacks::source::open::open_for_plan;
-use crate::stacks::source::repository::{Repository, with_repair_hint};
-use crate::stacks::source::worktree::Worktree;
-use crate::stacks::source::{pushed, target};
-use crate::state::images::silent_registries;
+use crate::context::Context;
+use crate::report::{Commits, Report, ServiceReport};
+use crate::run;
+use crate::run::scope::{RunKind, RunScope};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::git::Git;
+use renew_core::config::discover::unclaimed;
+use renew_core::config::{Config, Service};
+use renew_core::state::images::silent_registries;
+use renew_stacks::source::open::open_for_plan;
+use renew_stacks::source::repository::{Repository, with_repair_hint};
+use renew_stacks::source::worktree::Worktree;
+use renew_stacks::source::{pushed, target};
 use round::Round;
 
 /// The input of a pass.
@@ -176,7 +176,7 @@ fn unclaimed_stacks(cx: &Context<'_>) -> Option<Problem> {
 
 /// Returns the configuration with the services that the next sync would discover. If the repository
 /// cannot be read, the stack folders that are known already are used.
-pub(crate) fn with_incoming_folders(clients: &Clients<'_>, config: Config) -> Config {
+pub fn with_incoming_folders(clients: &Clients<'_>, config: Config) -> Config {
     if !config.has_folders() {
         return config;
     }

@@ -28,16 +28,16 @@ mod parents;
 mod paths;
 mod providers;
 
-use crate::decide::plan::Action;
-use crate::problem::{Cause, Problem};
 use claims::{addresses, names, ports};
 use lookup::Candidate;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::Action;
 
 pub use claims::holders::may_be_held;
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
 pub use lookup::{Blocked, Preflight};
 pub use networks::{belongs_to, is_own};
-pub(crate) use networks::{create_by_hand, named_in_mode};
+pub use networks::{create_by_hand, named_in_mode};
 
 impl Preflight<'_> {
     /// Checks every compose service that gets new containers, and the mounts of those that are

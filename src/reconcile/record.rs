@@ -30,15 +30,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::plan::{
+use crate::observe::{Observation, networks};
+use crate::verify::Verdict;
+use renew_core::decide::plan::{
     Action, Definition, Desired, DesiredService, EnvRestart, FilesAction, Reason, Renamed,
     ServiceKey, Step,
 };
-use crate::reconcile::observe::{Observation, networks};
-use crate::reconcile::verify::Verdict;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::{Record, ServiceRecord};
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::{Stack, Stacks};
 
 use departures::{carry_over_leaving, left_running};
 pub use deployment::Deployment;

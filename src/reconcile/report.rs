@@ -9,25 +9,25 @@ mod lasting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::decide::outcome::{Gate, Outcome};
 use chrono::{DateTime, Utc};
+pub use renew_core::decide::outcome::{Gate, Outcome};
 
-use crate::clients::{Clients, LookupFailure};
-use crate::decide::plan::{Action, Gist, ImagePair, ServiceKey};
-use crate::events::{Aside, Findings};
-use crate::lease::SlotOutlook;
-use crate::maps::IntoMap;
-use crate::problem::{Cause, HELPER_AT_WORK, Problem, Trouble, WAIT_ENDED};
-use crate::secrets::hide;
-use crate::state::history::ContainerEvidence;
-use crate::state::record::consent::ConsentRequest;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, HELPER_AT_WORK, Problem, Trouble, WAIT_ENDED};
+use renew_base::secrets::hide;
+use renew_clients::connections::{Clients, LookupFailure};
+use renew_clients::lease::SlotOutlook;
+use renew_core::decide::plan::{Action, Gist, ImagePair, ServiceKey};
+use renew_core::events::{Aside, Findings};
+use renew_core::state::history::ContainerEvidence;
+use renew_core::state::record::consent::ConsentRequest;
 
 /// Log target of the lines that announce a step, as `service: step name (reason)`. The log on a
 /// terminal leaves the reason out, because the final table shows it.
-pub const STEP_LOG: &str = "renew::reconcile::apply::step";
+pub const STEP_LOG: &str = "renew_reconcile::apply::step";
 
 /// Log target of the lines that show how far a pass has come. Only a terminal gets them.
-pub const PROGRESS_LOG: &str = "renew::reconcile::pass::progress";
+pub const PROGRESS_LOG: &str = "renew_reconcile::pass::progress";
 
 /// The outcome of one pass over services.
 #[derive(Debug, Default)]
@@ -106,10 +106,10 @@ pub struct ServiceReport {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outage {
     /// `None` while the old container still runs.
-    pub(crate) down_since: Option<DateTime<Utc>>,
-    pub(crate) old_started_at: Option<DateTime<Utc>>,
+    pub down_since: Option<DateTime<Utc>>,
+    pub old_started_at: Option<DateTime<Utc>>,
     /// A later start, as by a rollback, does not change this.
-    pub(crate) up_again_at: Option<DateTime<Utc>>,
+    pub up_again_at: Option<DateTime<Utc>>,
 }
 
 /// The order of a change under `update_order: "start_first"`.
@@ -122,7 +122,7 @@ pub enum Order {
 }
 
 impl Order {
-    pub(crate) fn stop_first_reason(&self) -> Option<&str> {
+    pub fn stop_first_reason(&self) -> Option<&str> {
         match self {
             Order::StartFirst => None,
             Order::StopFirst(why) => Some(why),
@@ -138,12 +138,12 @@ impl Order {
 #[derive(Debug, Default)]
 pub struct Baseline {
     /// The image references; empty unless the run carries out a rollback by hand.
-    pub(crate) images_before_rollback: BTreeMap<ServiceKey, String>,
+    pub images_before_rollback: BTreeMap<ServiceKey, String>,
     /// The compose services that run a version which somebody has started by hand, each with the
     /// image reference of that version.
-    pub(crate) changed_by_hand: BTreeMap<ServiceKey, String>,
+    pub changed_by_hand: BTreeMap<ServiceKey, String>,
     /// The references whose local image is the one that the registry has now.
-    pub(crate) same_as_registry: BTreeSet<String>,
+    pub same_as_registry: BTreeSet<String>,
     /// The commit of the previous release; empty if there is none.
     pub from: String,
     /// The commit that the run was to deploy; empty if the run failed before it filled this in.
@@ -174,22 +174,22 @@ pub struct Remarks {
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
     /// The ID of the change that waits for approval.
-    pub(crate) approval_id: Option<String>,
+    pub approval_id: Option<String>,
     /// The compose services that fail, also those that the error does not name.
-    pub(crate) failures: Findings,
-    pub(crate) wait_report: WaitReport,
+    pub failures: Findings,
+    pub wait_report: WaitReport,
     /// True if the engine calls a container of the service unhealthy, and its check is not waived.
-    pub(crate) has_unhealthy: bool,
+    pub has_unhealthy: bool,
     /// True if a person has stopped a container of the service, or taken it down.
-    pub(crate) has_stops: bool,
-    pub(crate) lost_sites: LostSites,
+    pub has_stops: bool,
+    pub lost_sites: LostSites,
     /// The last time at which a lost site of the service has answered again.
-    pub(crate) site_recovered_at: Option<DateTime<Utc>>,
+    pub site_recovered_at: Option<DateTime<Utc>>,
 }
 
 /// Whether a run leaves its service with a lost site.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LostSites {
+pub enum LostSites {
     #[default]
     None,
     Present,
@@ -234,7 +234,7 @@ impl Remarks {
 
 /// What a run reports about the changes that wait for a person. It is free of secrets.
 #[derive(Debug, Default)]
-pub(crate) struct WaitReport {
+pub struct WaitReport {
     /// The request to accept refused changes.
     pub consent_request: Option<ConsentRequest>,
     /// The history's note on the commit whose consent the run has used.
@@ -264,7 +264,7 @@ impl ServiceReport {
     }
 
     /// Adds a warning, and its message as a note.
-    pub(crate) fn warn(&mut self, warning: Problem) {
+    pub fn warn(&mut self, warning: Problem) {
         self.notes.push(warning.message.clone());
         self.warnings.push(warning);
     }
@@ -280,28 +280,28 @@ impl ServiceReport {
     }
 
     /// Returns true if the run has left its work to the helper, to a rollback or to a newer commit.
-    pub(crate) fn has_delegated_work(&self) -> bool {
+    pub fn has_delegated_work(&self) -> bool {
         let causes = [HELPER_AT_WORK.cause(), WAIT_ENDED.cause()];
         self.error.as_ref().is_some_and(|error| causes.contains(&error.cause))
     }
 
     /// Returns true if the only error of the run is that other hosts have their turn.
-    pub(crate) fn awaits_other_hosts(&self) -> bool {
+    pub fn awaits_other_hosts(&self) -> bool {
         self.error.as_ref().is_some_and(|error| error.trouble == Trouble::Pending)
     }
 
     /// Returns true if there is news about a change that still waits for a person.
-    pub(crate) fn has_wait_news(&self) -> bool {
+    pub fn has_wait_news(&self) -> bool {
         self.wait_report().is_some_and(|it| !it.news.is_empty())
     }
 
-    pub(crate) fn lost_sites(&self) -> LostSites {
+    pub fn lost_sites(&self) -> LostSites {
         self.remarks.as_ref().map_or(LostSites::None, |remarks| remarks.lost_sites)
     }
 
     /// Merges this report with that of a `later` run in the same pass, which has only checked the
     /// sites of the service again.
-    pub(crate) fn with_follow_up(self, later: ServiceReport) -> ServiceReport {
+    pub fn with_follow_up(self, later: ServiceReport) -> ServiceReport {
         let result = match (self.result, later.result) {
             (_, Some(Outcome::Skipped)) => return self,
             _ if self.tried.is_empty() || !later.tried.is_empty() => return later,
@@ -312,17 +312,17 @@ impl ServiceReport {
         ServiceReport { result, error: later.error, remarks: later.remarks, ..self }
     }
 
-    pub(crate) fn wait_report(&self) -> Option<&WaitReport> {
+    pub fn wait_report(&self) -> Option<&WaitReport> {
         Some(&self.remarks.as_ref()?.wait_report)
     }
 
     /// The warning that `docker compose up` by hand would start a version which waits.
-    pub(crate) fn starts_by_hand_warning(&self) -> Option<&Problem> {
+    pub fn starts_by_hand_warning(&self) -> Option<&Problem> {
         self.warnings.iter().find(|warning| warning.cause == Cause::StartsByHand)
     }
 
     /// The images whose tags could not be checked, with the reasons.
-    pub(crate) fn unchecked_images(&self) -> &[(String, LookupFailure)] {
+    pub fn unchecked_images(&self) -> &[(String, LookupFailure)] {
         self.remarks.as_ref().map_or(&[], |remarks| &remarks.unasked)
     }
 
@@ -386,7 +386,7 @@ impl ServiceReport {
     }
 
     /// Returns true if the result and the actions do not say enough without the notes.
-    pub(crate) fn needs_notes(&self) -> bool {
+    pub fn needs_notes(&self) -> bool {
         // These warnings say that the stack does not get what its files seem to give it, such as a
         // secret that is still encrypted. They count only if the run has tried a change.
         let is_about_ignored_input = |it: &Problem| {
@@ -430,7 +430,7 @@ impl Report {
         self.pull_bytes = images.iter().map(|image| clients.pull_size(image)).sum();
         self.free_bytes = clients
             .info()
-            .and_then(|info| crate::sys::disk::fs::free_bytes(&info.image_folder()).ok());
+            .and_then(|info| renew_base::sys::disk::fs::free_bytes(&info.image_folder()).ok());
     }
 
     /// The kinds of trouble of all problems and refusals in the report.

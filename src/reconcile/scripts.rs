@@ -11,21 +11,22 @@ use std::fmt::Write;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::clients::tracker::Doing;
-use crate::config::Service;
-use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, Observed};
-use crate::docker::reference::Reference;
-use crate::git::{EntryKind, Unsupported};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::reconcile::report::Outcome;
-use crate::stacks::source::target::short;
-use crate::stacks::stack::Stacks;
-use crate::sys::disk::files::Files;
-use crate::sys::exec::{ExecError, Job, Output};
-use crate::text::sanitize::uncoloured;
-use crate::{secrets, sys};
+use crate::context::Context;
+use crate::report::Outcome;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::secrets;
+use renew_base::sys;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::exec::{ExecError, Job, Output};
+use renew_base::text::sanitize::uncoloured;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::reference::Reference;
+use renew_clients::git::{EntryKind, Unsupported};
+use renew_core::config::Service;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::{Action, Observed};
+use renew_stacks::source::target::short;
+use renew_stacks::stack::Stacks;
 
 /// Number of last lines that are reported when a script fails.
 const LINES_MAX: usize = 5;

@@ -14,8 +14,8 @@ pub mod named;
 pub mod proxies;
 pub mod routers;
 
-use crate::config::Service;
-use crate::sys::container::{self, Namespace};
+use renew_base::sys::container::{self, Namespace};
+use renew_core::config::Service;
 
 /// Returns true if `verify.sites` is on for a `service`, and renew is in the network of the host.
 pub fn are_checked(service: &Service) -> bool {

@@ -36,13 +36,13 @@ pub mod traffic;
 pub mod unattended;
 pub mod users;
 
-use crate::events::Event;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::record::publish;
-use crate::state::{CopyStage, DataCopy, DataRecord};
-use crate::sys::container;
-use crate::sys::disk::folders;
+use crate::context::Context;
+use crate::record::publish;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::disk::folders;
+use renew_core::events::Event;
+use renew_core::state::{CopyStage, DataCopy, DataRecord};
 
 /// Deletes the snapshots that are unfinished or no longer needed, and returns true if that changed
 /// the record. A snapshot that cannot be deleted is left to the next run.
@@ -101,9 +101,18 @@ fn why_impossible(problem: &Problem) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::{CopyStage, DataRecord, delete_unused};
-    use crate::state::snapshots::tests::snapshot;
-    use crate::sys::disk::files::Files;
-    use crate::sys::disk::folders::exchange;
+    use renew_base::sys::disk::files::Files;
+    use renew_base::sys::disk::folders::exchange;
+    use renew_core::state::DataCopy;
+
+    /// A snapshot of `place` that lies at `path`.
+    pub(super) fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataCopy {
+        let stored = serde_json::json!({
+            "of": "", "place": place, "path": path, "inode": renew_base::sys::disk::folders::inode(path),
+            "bytes": 0, "release": 1, "taken": "1970-01-01T00:00:00Z", "stage": "kept",
+        });
+        serde_json::from_value(stored).unwrap()
+    }
 
     #[test]
     fn an_unused_copy_is_deleted_unless_other_data_has_taken_its_folder() {

@@ -37,17 +37,17 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::plan::ServiceKey;
-use crate::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, judge};
-use crate::docker::engine::{ContainerId, Inspected, State};
-use crate::problem::foreign::hints::diagnose;
-use crate::problem::{Cause, Problem, look_at_logs};
-use crate::reconcile::observe::health::waived_checks::hide_waived_check;
-use crate::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
+use crate::observe::health::waived_checks::hide_waived_check;
 use neighbours::Neighbours;
+use renew_base::problem::foreign::hints::diagnose;
+use renew_base::problem::{Cause, Problem, look_at_logs};
+use renew_clients::connections::Clients;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{ContainerId, Inspected, State};
+use renew_clients::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, judge};
 use subject::Subject;
 use track::Track;
 

@@ -12,15 +12,15 @@ mod unhealthy;
 
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::events::{self, Concern, OpenProblem};
-use crate::problem::Cause;
-use crate::reconcile::observe::engine_outage::is_unreachable;
-use crate::reconcile::report::{Outcome, Report, ServiceReport};
-use crate::state::StateDir;
-use crate::state::images::engine_folder;
-pub(crate) use sites::watch_sites;
+use crate::observe::engine_outage::is_unreachable;
+use crate::report::{Outcome, Report, ServiceReport};
+use renew_base::problem::Cause;
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, Service};
+use renew_core::events::{self, Concern, OpenProblem};
+use renew_core::state::StateDir;
+use renew_core::state::images::engine_folder;
+pub use sites::watch_sites;
 
 /// The time between two polls of a service that has an unhealthy container, or an open problem of
 /// that kind.
@@ -28,7 +28,7 @@ const POLL_EVERY: Duration = Duration::from_secs(60);
 
 /// Polls the health checks and the stops of all services. Returns the time until the next poll, if
 /// one is needed.
-pub(crate) fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
+pub fn watch_checks(clients: &Clients<'_>, config: &Config) -> Option<Duration> {
     let (services, open) = (Vec::from_iter(config.here()), events::own_problems(config));
     let of_stops =
         services.iter().filter_map(|it| poll_stops(clients, config, it.name.as_str(), &open));

@@ -23,8 +23,8 @@ pub mod variables;
 
 mod narrow;
 pub mod network;
-pub(crate) mod parse;
-pub(crate) mod sharing;
+pub mod parse;
+pub mod sharing;
 pub mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,13 +33,13 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use crate::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
-use crate::decide::waves::{Condition, Dependencies};
-use crate::maps::IntoMap;
-use crate::state::ServiceRecord;
-use crate::sys::container;
-use crate::sys::disk::path::normal;
-use crate::sys::sha256::sha256;
+use renew_base::maps::IntoMap;
+use renew_base::sys::container;
+use renew_base::sys::disk::path::normal;
+use renew_base::sys::sha256::sha256;
+use renew_core::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
+use renew_core::decide::waves::{Condition, Dependencies};
+use renew_core::state::ServiceRecord;
 use variables::plain;
 
 /// Docker's default time for a container to stop.
@@ -47,12 +47,12 @@ pub const STOP_GRACE: Duration = Duration::from_secs(10);
 
 /// Keys of a service that are not part of its definition. The image is compared separately; the
 /// rest do not affect a container (docker/compose `pkg/compose/hash.go` omits them too).
-pub(crate) const NOT_DEFINITION: &[&str] =
+pub const NOT_DEFINITION: &[&str] =
     &["image", "build", "pull_policy", "depends_on", "profiles", "scale", "develop"];
 
 /// The top-level sections whose entries are part of the definition of a service that refers to
 /// them.
-pub(crate) const SECTIONS: [&str; 5] = ["networks", "volumes", "configs", "secrets", "models"];
+pub const SECTIONS: [&str; 5] = ["networks", "volumes", "configs", "secrets", "models"];
 
 /// A resolved model of one stack.
 #[derive(Debug, Clone, Copy)]
@@ -372,7 +372,7 @@ pub fn restart_policy(service: &Value) -> (String, u64) {
 pub fn stop_grace(service: &Value) -> Duration {
     service["stop_grace_period"]
         .as_str()
-        .and_then(|text| crate::config::value::duration::parse(text).ok())
+        .and_then(|text| renew_core::config::value::duration::parse(text).ok())
         .unwrap_or(STOP_GRACE)
 }
 

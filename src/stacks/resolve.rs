@@ -15,7 +15,7 @@ pub mod env_file;
 pub mod export;
 mod failure;
 mod footprint;
-pub(crate) mod inputs;
+pub mod inputs;
 pub mod kept_output;
 pub mod plain_files;
 pub mod profiles;
@@ -37,26 +37,13 @@ use std::sync::{Arc, Mutex};
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 
-use crate::config::Service;
-use crate::config::discover::Catalogue;
-use crate::docker::compose::{Compose, Scope, TempFile, with_all_required};
-use crate::git::{self, Commit, EntryKind, Git, Listing};
-use crate::key_text::KeyText;
-use crate::problem::Problem;
-use crate::secrets::SecretScope;
-use crate::stacks::model::complete::complete;
-use crate::stacks::model::privileges::all_asked_paths;
-use crate::stacks::model::providers::refuse_providers;
-use crate::stacks::model::storage::private_paths::refuse_private;
-use crate::stacks::model::{Model, parse};
-use crate::stacks::source::formerly_tracked::FormerlyTracked;
-use crate::stacks::source::repository::Repository;
-use crate::state::repository::formerly_tracked_files;
-use crate::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
-use crate::state::{Resolved, StateDir, UnsetVariable};
-use crate::sys::sha256::sha256;
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::overlap::overlap;
+use crate::model::complete::complete;
+use crate::model::privileges::all_asked_paths;
+use crate::model::providers::refuse_providers;
+use crate::model::storage::private_paths::refuse_private;
+use crate::model::{Model, parse};
+use crate::source::formerly_tracked::FormerlyTracked;
+use crate::source::repository::Repository;
 use dropped_keys::{hides_label_files, names_key};
 use env_file::Env;
 use export::formerly_tracked::HostContent;
@@ -66,6 +53,19 @@ use inputs::detour::Detour;
 use inputs::mounted::MountedPaths;
 use inputs::referenced_files;
 use profiles::may_hide_services;
+use renew_base::key_text::KeyText;
+use renew_base::problem::Problem;
+use renew_base::secrets::SecretScope;
+use renew_base::sys::sha256::sha256;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::overlap::overlap;
+use renew_clients::docker::compose::{Compose, Scope, TempFile, with_all_required};
+use renew_clients::git::{self, Commit, EntryKind, Git, Listing};
+use renew_core::config::Service;
+use renew_core::config::discover::Catalogue;
+use renew_core::state::repository::formerly_tracked_files;
+use renew_core::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
+use renew_core::state::{Resolved, StateDir, UnsetVariable};
 use spec::{DEADLINE, StackSpec};
 use unset_uses::UnsetSearch;
 use unset_variables::unset_variables;
@@ -114,7 +114,7 @@ pub struct ResolverMemory {
     /// Cache of [`reuse::unchanged`].
     pub unchanged: OnceCell<Arc<BTreeSet<String>>>,
     /// The stack folders of the commit, if the configuration was loaded with other ones.
-    pub(crate) newer_catalogue: Option<Catalogue>,
+    pub newer_catalogue: Option<Catalogue>,
     /// The ids of the mounted files and folders in which earlier models have found no LFS pointer.
     without_pointers: RefCell<BTreeSet<String>>,
     /// The results of `env_command` by service, and of `decrypt_command` by service and file.
@@ -154,7 +154,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    pub(crate) fn of_commit<'c>(&'c self, commit: &'c Commit) -> Resolver<'c> {
+    pub fn of_commit<'c>(&'c self, commit: &'c Commit) -> Resolver<'c> {
         let revision = Revision { commit, listing: None, ..self.revision };
         let resolver = Resolver::new(
             self.git,
@@ -175,16 +175,16 @@ impl<'a> Resolver<'a> {
         self.git
     }
 
-    pub(crate) fn all_services(&self) -> &'a [Service] {
+    pub fn all_services(&self) -> &'a [Service] {
         self.revision.services
     }
 
-    pub(crate) fn tree(&self) -> &str {
+    pub fn tree(&self) -> &str {
         &self.revision.commit.tree
     }
 
     /// Returns true if the commit has a file at `path`, also through a link to a folder.
-    pub(crate) fn has_file(&self, path: &str) -> Result<bool, Problem> {
+    pub fn has_file(&self, path: &str) -> Result<bool, Problem> {
         let listing = match self.revision.listing.as_ref().or(self.memory.listing.get()) {
             Some(listing) => listing,
             None => {

@@ -5,9 +5,9 @@
 //! commit (`folders`). Containers mount files from the clone, so `worktree` checks the target out
 //! path by path, each path together with the service that uses it (`path_owners`).
 
-pub(crate) mod choices;
+pub mod choices;
 pub mod clean_tree;
-pub(crate) mod download;
+pub mod download;
 mod evidence;
 pub mod fetch;
 pub mod folders;
@@ -19,7 +19,7 @@ pub mod path_owners;
 pub mod pushed;
 pub mod repository;
 mod start;
-pub(crate) mod state_link;
+pub mod state_link;
 pub mod target;
 mod torn;
 pub mod tree_diff;

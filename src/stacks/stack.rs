@@ -33,19 +33,19 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::decide::plan::Lifetime;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::Container;
-use crate::problem::{Cause, Problem};
-use crate::secrets::is_reference;
-use crate::stacks::model::build::Supplier;
-use crate::stacks::model::{Model, hooks};
-use crate::stacks::resolve::encrypted::encrypted_values;
-use crate::stacks::resolve::spec::{StackSpec, inputs};
-use crate::state::{Resolved, ServiceRecord, UnsetVariable};
+use crate::model::build::Supplier;
+use crate::model::{Model, hooks};
+use crate::resolve::encrypted::encrypted_values;
+use crate::resolve::spec::{StackSpec, inputs};
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::is_reference;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::Lifetime;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{Resolved, ServiceRecord, UnsetVariable};
 
-use crate::sys::disk::fs::Stamp;
-use crate::sys::disk::fs::real;
+use renew_base::sys::disk::fs::Stamp;
+use renew_base::sys::disk::fs::real;
 
 pub use stacks::Stacks;
 
@@ -178,13 +178,13 @@ impl Stack {
     }
 
     /// Returns true if renew itself runs in a container of this stack.
-    pub(crate) fn runs_renew(&self) -> bool {
+    pub fn runs_renew(&self) -> bool {
         self.model().runs_renew()
     }
 
     /// The platform for which compose pulls the image of a compose service. `None` means the
     /// platform of the host.
-    pub(crate) fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
+    pub fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
         let own = declared["platform"].as_str().filter(|platform| !platform.is_empty());
         own.or(self.resolved.default_platform.as_deref())
     }
@@ -243,7 +243,7 @@ pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack,
 }
 
 /// A version without its leading `v` and its pre-release or build suffix.
-pub(crate) fn bare_version(version: &str) -> &str {
+pub fn bare_version(version: &str) -> &str {
     let end = version.find(['-', '+']).unwrap_or(version.len());
     version[..end].trim_start_matches('v')
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::answers::{ComposeAnswer, ServiceAnswers};
-use crate::state::runs::running_change::ChangeStep;
+use renew_core::answers::{ComposeAnswer, ServiceAnswers};
+use renew_core::state::runs::running_change::ChangeStep;
 
 /// The answers for a service.
 #[derive(Debug, Serialize)]
-pub(crate) struct AnswersPart<'s> {
+pub struct AnswersPart<'s> {
     /// Its [answer against git](monitoring.md#two-answers): `matches`, `deploying`, `waiting`, `failed` or
     /// `not_compared`.
     git: &'static str,
@@ -57,7 +57,7 @@ struct DeploymentPart<'s> {
 
 /// The newest commit.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct HeadPart {
+pub struct HeadPart {
     /// Its id.
     pub commit: String,
     /// The first line of its message.

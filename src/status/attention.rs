@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::problem::{Parts, Problem};
-use crate::state::history::ProblemSince;
+use renew_base::problem::{Parts, Problem};
+use renew_core::state::history::ProblemSince;
 
 /// A condition that an operator should look at.
 #[derive(Debug, Clone, Serialize)]
@@ -44,7 +44,7 @@ impl Attention {
     }
 
     /// Sets its start.
-    pub(crate) fn began(self, since: DateTime<Utc>) -> Attention {
+    pub fn began(self, since: DateTime<Utc>) -> Attention {
         Attention { since: Some(since), ..self }
     }
 

@@ -14,17 +14,17 @@ use std::ops::Deref;
 
 use super::attention::Attention;
 use super::host::HostStatus;
-use crate::decide::next_command::NextCommand;
-use crate::problem::{Cause, Owner, Problem};
 use circumstances::Circumstances;
 use kinds::{Finder, Row, TABLE};
+use renew_base::problem::{Cause, Owner, Problem};
+use renew_core::decide::next_command::NextCommand;
 
-pub(crate) use kinds::{Kind, Urgency};
+pub use kinds::{Kind, Urgency};
 pub(super) use of_containers::suspensions;
 
 /// Something that is wrong, or that waits for a person.
 #[derive(Debug)]
-pub(crate) struct Condition {
+pub struct Condition {
     pub kind: Kind,
     pub urgency: Urgency,
     /// The command that its remedy gives, if that is one of the five.
@@ -35,7 +35,7 @@ pub(crate) struct Condition {
 
 /// The conditions of a host, in the order in which views show them.
 #[derive(Debug, Default)]
-pub(crate) struct Conditions(Vec<Condition>);
+pub struct Conditions(Vec<Condition>);
 
 impl Conditions {
     /// Lists those of a `status`.

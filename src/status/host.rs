@@ -10,13 +10,13 @@ use super::live::{Live, LiveService};
 use super::pushed::PushStatus;
 use super::self_update::UpdateStatus;
 use super::service::{ServicePart, ServiceStatus};
-use crate::answers::{CommitAnswer, Scope};
-use crate::problem::Problem;
-use crate::state::SavedWorkEntry;
-use crate::state::history::ProblemSince;
-use crate::state::outdated::CountedReport;
-use crate::state::repository::head::Head;
-use crate::state::runs::last_run::LastRun;
+use renew_base::problem::Problem;
+use renew_core::answers::{CommitAnswer, Scope};
+use renew_core::state::SavedWorkEntry;
+use renew_core::state::history::ProblemSince;
+use renew_core::state::outdated::CountedReport;
+use renew_core::state::repository::head::Head;
+use renew_core::state::runs::last_run::LastRun;
 
 /// The status of this host.
 #[derive(Debug, Default)]
@@ -85,12 +85,12 @@ pub struct Document<'s> {
 
 impl HostStatus {
     /// The newest commit that a run has seen.
-    pub(crate) fn head(&self) -> Option<&Head> {
+    pub fn head(&self) -> Option<&Head> {
         self.services.first()?.answers.head.as_deref()
     }
 
     /// Describes it without secrets, which the pass did not know when it noted the commit.
-    pub(crate) fn head_part(&self) -> Option<HeadPart> {
+    pub fn head_part(&self) -> Option<HeadPart> {
         let Head { commit, subject, author, at, .. } = self.head()?;
         let [subject, author] = [subject, author].map(|text| {
             self.services.iter().fold(text.clone(), |text, it| it.record.hide_secrets(&text))
@@ -105,26 +105,26 @@ impl HostStatus {
     }
 
     /// The last check for newer tags, as far as it is about these services.
-    pub(crate) fn outdated(&self) -> Option<CountedReport> {
+    pub fn outdated(&self) -> Option<CountedReport> {
         let mut report = self.services.first()?.tag_report.as_deref()?.clone();
         report.images.retain(|entry| self.services.iter().any(|it| it.name == entry.service));
         Some(report.counted())
     }
 
     /// The page of a commit at the forge.
-    pub(crate) fn page_of(&self, commit: &str) -> Option<String> {
+    pub fn page_of(&self, commit: &str) -> Option<String> {
         let is_pushed = self.pushed.as_ref().is_some_and(|push| push.commit == commit);
         let pages = self.head()?.commit_pages.as_ref().filter(|_| !is_pushed)?;
         Some(format!("{pages}{commit}"))
     }
 
     /// Says whether the newest commit runs and works.
-    pub(crate) fn answer(&self) -> CommitAnswer {
+    pub fn answer(&self) -> CommitAnswer {
         self.answer_for(self.head())
     }
 
     /// The same for a caller that knows the `head` also on a host without services.
-    pub(crate) fn answer_for(&self, head: Option<&Head>) -> CommitAnswer {
+    pub fn answer_for(&self, head: Option<&Head>) -> CommitAnswer {
         let is_selection = self.services.iter().any(|service| service.is_named);
         let services = Vec::from_iter(self.services.iter().map(|service| &service.answers));
         CommitAnswer::of(head, &services, if is_selection { Scope::Named } else { Scope::Host })

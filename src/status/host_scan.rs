@@ -14,25 +14,25 @@ use super::pushed::PushStatus;
 use super::self_update::UpdateStatus;
 use super::service::ServiceStatus;
 use super::{leases, runner, unmanaged};
-use crate::answers::EngineSight;
-use crate::config::Config;
-use crate::config::checks::risks;
-use crate::events::{self, Concern, OpenProblem};
-use crate::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
-use crate::state::images::engine_folder;
-use crate::state::outdated::LastCheck;
-use crate::state::repository::head::Head;
-use crate::state::repository::local_work;
-use crate::state::runs::pass_problems;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::{SavedWorkEntry, StateDir, known_services};
-use crate::sys::disk::fs::is_full;
-use crate::sys::disk::mount_table::is_read_only;
-use crate::sys::process::child_record::ChildRecord;
-use crate::sys::time::{marks, zone};
+use renew_base::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
+use renew_base::sys::disk::fs::is_full;
+use renew_base::sys::disk::mount_table::is_read_only;
+use renew_base::sys::process::child_record::ChildRecord;
+use renew_base::sys::time::{marks, zone};
+use renew_core::answers::EngineSight;
+use renew_core::config::Config;
+use renew_core::config::checks::risks;
+use renew_core::events::{self, Concern, OpenProblem};
+use renew_core::state::images::engine_folder;
+use renew_core::state::outdated::LastCheck;
+use renew_core::state::repository::head::Head;
+use renew_core::state::repository::local_work;
+use renew_core::state::runs::pass_problems;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::{SavedWorkEntry, StateDir, known_services};
 
 /// The facts about a host, before they are judged.
-pub(crate) struct HostScan<'c> {
+pub struct HostScan<'c> {
     pub config: &'c Config,
     /// Its lists of conditions are still empty.
     pub status: HostStatus,
@@ -42,7 +42,7 @@ pub(crate) struct HostScan<'c> {
 
 /// A status with the conditions from which its lists were filtered.
 #[derive(Default)]
-pub(crate) struct Overview {
+pub struct Overview {
     pub status: HostStatus,
     pub conditions: Conditions,
 }
@@ -82,7 +82,7 @@ impl<'c> HostScan<'c> {
         let slots = SlotDir::at(&self.config.state_dir);
         // In a container that folder only has the helper's copy of the state.
         if slots.path.exists()
-            && !crate::sys::container::is_inside()
+            && !renew_base::sys::container::is_inside()
             && let Some((status, conditions)) = self.readable(UpdateStatus::read(&slots))
         {
             self.status.self_update = Some(status);

@@ -3,9 +3,9 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::decide::plan::ServiceKey;
-use crate::decide::version::{VersionChange, name_and_tag};
-use crate::state::{History, Record};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::version::{VersionChange, name_and_tag};
+use renew_core::state::{History, Record};
 
 /// The image of a compose service.
 #[derive(Debug, Serialize)]
@@ -39,7 +39,7 @@ impl ImagePart<'_> {
     }
 
     /// Its version, after the one before if that is known.
-    pub(crate) fn versions(&self) -> Option<String> {
+    pub fn versions(&self) -> Option<String> {
         let before =
             self.previous_version.as_ref().map(|it| format!("{it} -> ")).unwrap_or_default();
         Some(before + self.version.as_ref()?)

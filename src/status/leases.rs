@@ -4,10 +4,10 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use super::attention::Attention;
-use crate::config::{SELF_LEASE, way_forward};
-use crate::decide::next_command::NextCommand;
-use crate::state::StateDir;
-use crate::state::leases::{self, Journal, SlotEntry};
+use renew_core::config::{SELF_LEASE, way_forward};
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::StateDir;
+use renew_core::state::leases::{self, Journal, SlotEntry};
 
 /// A slot that this host holds or may hold.
 #[derive(Debug, Serialize)]

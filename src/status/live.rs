@@ -3,11 +3,11 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::outcome::Outcome;
-use crate::decide::timing::supervisor::SupervisedState;
-use crate::problem::Cause;
-use crate::state::StoredKey;
-use crate::state::history::ProblemSince;
+use renew_base::problem::Cause;
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::timing::supervisor::SupervisedState;
+use renew_core::state::StoredKey;
+use renew_core::state::history::ProblemSince;
 
 /// A running daemon.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Local, Utc};
 
 use super::{HostStatus, Live, ServiceStatus};
-use crate::answers::ComposeAnswer;
-use crate::config::{Config, Service};
-use crate::decide::answers::CommitResult;
-use crate::decide::outcome::Outcome;
-use crate::decide::plan::Reason;
-use crate::decide::timing::supervisor::SupervisedState;
-use crate::events::{self, ServiceTotals};
-use crate::problem::{Cause, Owner};
-use crate::state::StoredKey::Known;
-use crate::state::outdated::{CountedReport, TagState};
-use crate::state::{DataCopy, StateDir};
-use crate::sys::disk::fs::free_bytes;
 use exposition::Exposition;
+use renew_base::problem::{Cause, Owner};
+use renew_base::sys::disk::fs::free_bytes;
+use renew_core::answers::ComposeAnswer;
+use renew_core::config::{Config, Service};
+use renew_core::decide::answers::CommitResult;
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::plan::Reason;
+use renew_core::decide::timing::supervisor::SupervisedState;
+use renew_core::events::{self, ServiceTotals};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::outdated::{CountedReport, TagState};
+use renew_core::state::{DataCopy, StateDir};
 
 pub use counters::{DaemonCounters, HookResult};
 

@@ -15,11 +15,11 @@ use sha2::{Digest, Sha256};
 
 use super::time::{ago, minute};
 use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
-use crate::config::Config;
-use crate::decide::version::is_releases;
-use crate::state::outdated::{CountedReport, TagState};
-use crate::sys::env::hostname;
 use markup::{Aside, commit, escape, in_the_past, link, with_code, with_commands, with_links};
+use renew_base::sys::env::hostname;
+use renew_core::config::Config;
+use renew_core::decide::version::is_releases;
+use renew_core::state::outdated::{CountedReport, TagState};
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
@@ -50,7 +50,7 @@ pub fn html(config: &Config, status: &HostStatus) -> String {
 }
 
 /// The same with the conditions that the lists of the `status` leave out.
-pub(crate) fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
+pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
     let (cards, host) = (Cards::of(status, all), escape(&hostname()));
     let (headline, aside) =
         (headline(config, status, all, &cards), Aside { config, conditions: all });

@@ -3,10 +3,10 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::config::Config;
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::state::repository::pushed;
+use renew_base::problem::Problem;
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::repository::pushed;
 
 /// A pushed commit, and its relation to the branch.
 #[derive(Debug, Serialize)]

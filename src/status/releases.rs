@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::decide::plan::ServiceKey;
-use crate::state::{History, Record, StateDir, releases};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{History, Record, StateDir, releases};
 
 /// A kept release other than the current one.
 #[derive(Debug, Serialize, Deserialize)]

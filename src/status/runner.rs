@@ -7,9 +7,9 @@ use chrono::{DateTime, Local, TimeDelta, Utc};
 use super::attention::Attention;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
-use crate::config::{Config, Service, callers};
-use crate::state::runs::last_run::Runner;
-use crate::sys::timers;
+use renew_base::sys::timers;
+use renew_core::config::{Config, Service, callers};
+use renew_core::state::runs::last_run::Runner;
 
 /// The silence after which runs count as stopped: an hourly timer has missed two by then.
 const SILENCE_MAX: TimeDelta = TimeDelta::minutes(130);

@@ -5,9 +5,9 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use super::attention::Attention;
-use crate::problem::Problem;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::{
+use renew_base::problem::Problem;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::{
     BadVersion, Installed, SlotName, Slots, TRIAL_MAX, UpdateSearch,
 };
 

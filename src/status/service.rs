@@ -11,27 +11,27 @@ use super::attention::Attention;
 use super::images::{self, ImagePart};
 use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
 use super::waits::is_overtaken;
-use crate::answers::ServiceAnswers;
-use crate::config::Service;
-use crate::config::value::name::ServiceName;
-use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::ServiceKey;
-use crate::decide::timing::window;
-use crate::decide::timing::window::Opening;
-use crate::events::OpenProblem;
-use crate::problem::{Cause, Problem};
-use crate::state::containers::left_running;
-use crate::state::history::{
+use renew_base::problem::{Cause, Problem};
+use renew_core::answers::ServiceAnswers;
+use renew_core::config::Service;
+use renew_core::config::value::name::ServiceName;
+use renew_core::decide::outcome::{Gate, Outcome};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::timing::window;
+use renew_core::decide::timing::window::Opening;
+use renew_core::events::OpenProblem;
+use renew_core::state::containers::left_running;
+use renew_core::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use crate::state::outdated::TagReport;
-use crate::state::record::approvals::ApprovalRequest;
-use crate::state::record::consent::ConsentRequest;
-use crate::state::repository::head::Head;
-use crate::state::runs::last_run::LastRun;
-use crate::state::runs::running_build::RunningBuild;
-use crate::state::runs::{last_run, pass_problems, skipped};
-use crate::state::{
+use renew_core::state::outdated::TagReport;
+use renew_core::state::record::approvals::ApprovalRequest;
+use renew_core::state::record::consent::ConsentRequest;
+use renew_core::state::repository::head::Head;
+use renew_core::state::runs::last_run::LastRun;
+use renew_core::state::runs::running_build::RunningBuild;
+use renew_core::state::runs::{last_run, pass_problems, skipped};
+use renew_core::state::{
     History, Hold, LeftDown, Pause, Record, StateDir, StoredKey, known_services, pause,
 };
 
@@ -48,7 +48,7 @@ pub struct ServiceStatus {
     pub paused: Option<Pause>,
     schedule: String,
     /// True if it has windows, and none is open.
-    pub(crate) is_outside_windows: bool,
+    pub is_outside_windows: bool,
     /// Its last run since the boot.
     pub last_run: Option<LastRun>,
     /// Its last run by each runner.
@@ -60,13 +60,13 @@ pub struct ServiceStatus {
     /// The announcement that a container stays unhealthy, unless that is acknowledged.
     pub(super) unhealthy: Option<OpenProblem>,
     /// The build that is running for it.
-    pub(crate) building: Option<RunningBuild>,
+    pub building: Option<RunningBuild>,
     /// What became of it, if it has left the configuration.
-    pub(crate) removal: Option<String>,
+    pub removal: Option<String>,
     /// Its snapshots, and the data that was set aside.
-    pub(crate) copies: ShownSnapshots,
+    pub copies: ShownSnapshots,
     /// Whether it matches git, and whether it works.
-    pub(crate) answers: ServiceAnswers,
+    pub answers: ServiceAnswers,
     /// True if somebody has asked for it by name.
     pub(super) is_named: bool,
     /// The host's last check for newer tags, for which `HostStatus` can gain no field.
@@ -232,7 +232,7 @@ impl ServiceStatus {
     }
 
     /// Reads what is left of a service that was taken down or left running.
-    pub(crate) fn of_removed(state: &StateDir, name: &str) -> Option<ServiceStatus> {
+    pub fn of_removed(state: &StateDir, name: &str) -> Option<ServiceStatus> {
         let kept = known_services::kept_name(ServiceName::parse(name).ok()?.as_str());
         let (history, removal) = match left_running::load(state).remove(name) {
             Some(left) => (History::default(), format!("{}; {}", left.message, left.resolution)),
@@ -309,7 +309,7 @@ impl ServiceStatus {
     }
 
     /// The versions or else the tags of its images, each once.
-    pub(crate) fn version(&self) -> String {
+    pub fn version(&self) -> String {
         let mut all = Vec::new();
         for version in self.images().iter().filter_map(ImagePart::version_or_tag) {
             all.extend((!all.contains(&version)).then_some(version));
@@ -319,7 +319,7 @@ impl ServiceStatus {
 
     /// The same with the name of each compose service. Those that publish a port or carry the name of the
     /// service are the application, and come first.
-    pub(crate) fn named_versions(&self) -> String {
+    pub fn named_versions(&self) -> String {
         let mut images = self.images();
         images.sort_by_key(|it| {
             let known = self.record.service(&ServiceKey::new(it.project, it.compose_service));
@@ -352,17 +352,17 @@ impl ServiceStatus {
     }
 
     /// Returns true if renew itself runs in one of its containers.
-    pub(crate) fn is_own_stack(&self) -> bool {
+    pub fn is_own_stack(&self) -> bool {
         self.history.warnings.iter().any(|it| it.reason == Cause::OwnStack.key())
     }
 
     /// The changes that its last run has left pending.
-    pub(crate) fn waits(&self) -> &[PendingService] {
+    pub fn waits(&self) -> &[PendingService] {
         self.history.last.as_ref().map_or(&[], |last| &last.waits)
     }
 
     /// The pending changes, without those that wait for the request for approval.
-    pub(crate) fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
+    pub fn waits_beside_approval(&self) -> impl Iterator<Item = &PendingService> {
         let approvals = &self.record.approvals;
         let waits = self.waits().iter().filter(|wait| !is_overtaken(wait, &self.record));
         waits.filter(move |wait| !approvals.is_awaited_by(&wait.project, &wait.compose_service))

@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::problem::Cause;
-use crate::state::snapshots::restore_target::release_for;
-use crate::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
-use crate::text::size::bytes;
+use renew_base::problem::Cause;
+use renew_base::text::size::bytes;
+use renew_core::state::snapshots::restore_target::release_for;
+use renew_core::state::{DataCopy, History, Record, RollbackOrder, StateDir, releases};
 
 /// The snapshots and set-aside data of a service, as a person gets to see them.
 #[derive(Debug, Default)]
-pub(crate) struct ShownSnapshots {
+pub struct ShownSnapshots {
     /// Those that no later release has followed: snapshots, then data that was set aside, each oldest first.
     pub current: Vec<DataCopy>,
     /// The number and the size of the other snapshots.
@@ -76,7 +76,7 @@ fn tally(parts: &[&DataCopy], [one, many]: [&str; 2]) -> Option<String> {
 
 /// A snapshot, or data that was set aside.
 #[derive(Debug, Serialize)]
-pub(crate) struct SnapshotPart {
+pub struct SnapshotPart {
     /// Its name for `--copy`.
     id: String,
     /// The volume or folder that it is a copy of.
@@ -118,7 +118,7 @@ impl From<&DataCopy> for SnapshotPart {
 
 /// An order of `renew rollback` or `renew restore` that no run has finished.
 #[derive(Debug, Serialize)]
-pub(crate) struct OrderPart {
+pub struct OrderPart {
     /// The release to go to.
     release: u64,
     /// True if data goes back too.

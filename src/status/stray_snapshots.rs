@@ -1,11 +1,11 @@
 //! Warns of snapshots and set-aside data that have no service, or that a build would take in.
 
 use super::attention::Attention;
-use crate::problem::Cause;
-use crate::state::{DataCopy, DataRecord, Record};
-use crate::sys::disk::fs::text_or_empty;
-use crate::text::dockerignore::excludes;
-use crate::text::size::bytes;
+use renew_base::problem::Cause;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::text::dockerignore::excludes;
+use renew_base::text::size::bytes;
+use renew_core::state::{DataCopy, DataRecord, Record};
 
 /// The most of a `.dockerignore` that is read.
 const IGNORE_BYTES_MAX: u64 = 1 << 20;

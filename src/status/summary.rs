@@ -3,11 +3,11 @@
 use serde::Serialize;
 
 use super::{Condition, Overview, ServiceStatus};
-use crate::decide::outcome::Outcome;
+use renew_core::decide::outcome::Outcome;
 
 /// The whole answer.
 #[derive(Serialize)]
-pub(crate) struct Summary {
+pub struct Summary {
     /// `needs_human` if a service or the host does, else `waiting` if a service is, else `ok`.
     state: &'static str,
     /// The newest commit that a run has seen.

@@ -7,11 +7,11 @@ use super::attention::Attention;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
 use super::stray_snapshots;
-use crate::config::Config;
-use crate::config::discover::{Omission, unclaimed};
-use crate::problem::Cause;
-use crate::state::containers::left_running;
-use crate::state::{Record, StateDir};
+use renew_base::problem::Cause;
+use renew_core::config::Config;
+use renew_core::config::discover::{Omission, unclaimed};
+use renew_core::state::containers::left_running;
+use renew_core::state::{Record, StateDir};
 
 /// A warning for each.
 pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> Vec<Attention> {

@@ -1,9 +1,9 @@
 //! Tells which pending changes of the last run are no longer pending.
 
-use crate::decide::plan::{Reason, ServiceKey};
-use crate::state::Record;
-use crate::state::StoredKey::Known;
-use crate::state::history::PendingService;
+use renew_core::decide::plan::{Reason, ServiceKey};
+use renew_core::state::Record;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::PendingService;
 
 /// Returns true if a refused change was accepted, and a later run has begun it. That run has reported
 /// nothing if it was killed.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use semver::{Version, VersionReq};
 
 use super::download::BINARY_BYTES_MAX;
-use crate::git::remote::tags;
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{read_bounded, text_or_empty};
-use crate::sys::disk::trust;
-use crate::sys::env;
-use crate::sys::exec::{Done, Exec, ExecError, Job};
-use crate::text::sanitize::one_line;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{read_bounded, text_or_empty};
+use renew_base::sys::disk::trust;
+use renew_base::sys::env;
+use renew_base::sys::exec::{Done, Exec, ExecError, Job};
+use renew_base::text::sanitize::one_line;
+use renew_clients::git::remote::tags;
 
 /// The space that is reserved for sources and build products.
 pub(super) const BUILD_BYTES: u64 = 1536 << 20;
@@ -74,7 +74,7 @@ pub(super) fn build(
 }
 
 /// Finds the `rust-version` of a manifest. Cargo itself enforces one that is written unusually.
-pub(super) fn rust_version(manifest: &str) -> Option<VersionReq> {
+pub fn rust_version(manifest: &str) -> Option<VersionReq> {
     let line = manifest.lines().find(|line| line.trim_start().starts_with("rust-version"))?;
     VersionReq::parse(&format!(">={}", line.split(['"', '\'']).nth(1)?)).ok()
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use minisign_verify::{Error, PublicKey, Signature};
 use semver::Version;
 
-use crate::config::HttpUrl;
-use crate::problem::{Cause, Problem};
-use crate::secrets::Secrets;
-use crate::sys::disk::fs::read_bounded;
-use crate::sys::exec::Cancel;
-use crate::sys::net::http::{Client, Http, Method, Request};
-use crate::text::sanitize::one_line;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::Secrets;
+use renew_base::sys::disk::fs::read_bounded;
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::net::http::{Client, Http, Method, Request};
+use renew_base::text::sanitize::one_line;
+use renew_core::config::HttpUrl;
 
 /// The largest binary, which leaves room for a debug build.
 pub const BINARY_BYTES_MAX: u64 = 128 << 20;

@@ -6,9 +6,7 @@
 //! binary; `updater` puts these steps in sequence, and [`poller`] decides when.
 
 pub mod cargo;
-mod download;
-#[cfg(test)]
-pub(crate) mod fuzz;
+pub mod download;
 pub mod poller;
 pub mod process;
 mod self_test;

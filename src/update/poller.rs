@@ -7,12 +7,12 @@ use chrono::{DateTime, Local, Utc};
 use semver::Version;
 
 use super::updater::Updater;
-use crate::config::{UpdateMode, splay};
-use crate::decide::timing::window::{Opening, opening};
-use crate::problem::{Cause, Problem};
-use crate::state::history::StoredProblem;
-use crate::state::self_update::slots::{Slots, UpdateSearch};
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::lock::Lock;
+use renew_core::config::{UpdateMode, splay};
+use renew_core::decide::timing::window::{Opening, opening};
+use renew_core::state::history::StoredProblem;
+use renew_core::state::self_update::slots::{Slots, UpdateSearch};
 
 /// The first pause after a failure, and the pause between two requests for the lease.
 const RETRY_AFTER: Duration = Duration::from_mins(2);

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use semver::Version;
 
-use crate::config::Config;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::Installed;
-use crate::sys::env;
-use crate::sys::exec::{Exec, Job, replace};
+use renew_base::sys::env;
+use renew_base::sys::exec::{Exec, Job, replace};
+use renew_core::config::Config;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::Installed;
 
 /// Names the slot that runs. With any value in it, the launcher leaves a process alone.
 pub const SLOT_VARIABLE: &str = "RENEW_SLOT";

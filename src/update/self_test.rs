@@ -6,12 +6,12 @@ use std::path::Path;
 use semver::Version;
 
 use super::process::renew_job;
-use crate::config::{self, ConfigFile};
-use crate::problem::{Cause, Problem};
-use crate::secrets::hide;
-use crate::sys::exec::helper::OURSELVES;
-use crate::sys::exec::{Exec, ExecError, Exit, Job};
-use crate::text::sanitize::one_line;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::hide;
+use renew_base::sys::exec::helper::OURSELVES;
+use renew_base::sys::exec::{Exec, ExecError, Exit, Job};
+use renew_base::text::sanitize::one_line;
+use renew_core::config::{self, ConfigFile};
 
 /// Returns the fault of a binary that does not run, is not `version`, or rejects the configuration.
 /// Fails if the test says nothing about the binary.

@@ -4,13 +4,13 @@
 use std::path::Path;
 
 use super::process::own_version;
-use crate::problem::Problem;
-use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::{Installed, Slots, TRIAL_MAX, TRIES};
-use crate::sys::disk::fs::real;
-use crate::sys::process::child_record::ChildRecord;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::process::child_record::ChildRecord;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::state::self_update::backup::StateBackup;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::{Installed, Slots, TRIAL_MAX, TRIES};
 
 /// A process that can take part in a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::download::redirect;
 use super::poller::pause;
 use super::versions;
-use crate::config::UpdateChannel::{Pre, Stable};
-use crate::state::self_update::slots::Slots;
+use renew_core::config::UpdateChannel::{Pre, Stable};
+use renew_core::state::self_update::slots::Slots;
 
 #[test]
 fn the_highest_version_of_the_channel_wins() {

@@ -7,13 +7,13 @@ use serde_json::Value;
 
 use super::process::{Package, renew_job};
 use super::updater::Updater;
-use crate::decide::outcome::Outcome;
-use crate::problem::{Cause, Owner, Problem};
-use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::{Slots, TRIAL_MAX, TRIAL_MIN, TRIES, Trial};
-use crate::sys::exec::Exec;
-use crate::sys::process::child_record::ChildRecord;
+use renew_base::problem::{Cause, Owner, Problem};
+use renew_base::sys::exec::Exec;
+use renew_base::sys::process::child_record::ChildRecord;
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::self_update::backup::StateBackup;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::{Slots, TRIAL_MAX, TRIAL_MIN, TRIES, Trial};
 
 /// The observations of a process on trial.
 #[derive(Debug, Default)]

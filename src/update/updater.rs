@@ -9,24 +9,24 @@ use semver::Version;
 use super::download::{BINARY_BYTES_MAX, Download};
 use super::process::Package;
 use super::{cargo, self_test, versions};
-use crate::config::{Config, Lease, SELF_LEASE, UpdateMethod, last_good};
-use crate::events::{self, Event};
-use crate::git::remote::tags;
-use crate::lease::Slot;
-use crate::problem::{Cause, Problem};
-use crate::state::runs::pass_problems;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::self_update::slots::{
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::disk::fs::{free_bytes, is_noexec, real};
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::exec::{Cancel, SystemExec};
+use renew_base::sys::process::child_record::ChildRecord;
+use renew_base::sys::sha256::sha256;
+use renew_base::sys::time::clock::Clock;
+use renew_clients::git::remote::tags;
+use renew_clients::lease::Slot;
+use renew_core::config::{Config, Lease, SELF_LEASE, UpdateMethod, last_good};
+use renew_core::events::{self, Event};
+use renew_core::state::runs::pass_problems;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::self_update::slots::{
     BadVersion, Installed, SlotName, Slots, Trial, UpdateSearch,
 };
-use crate::state::{History, leases};
-use crate::sys::container;
-use crate::sys::disk::fs::{free_bytes, is_noexec, real};
-use crate::sys::disk::lock::Lock;
-use crate::sys::exec::{Cancel, SystemExec};
-use crate::sys::process::child_record::ChildRecord;
-use crate::sys::sha256::sha256;
-use crate::sys::time::clock::Clock;
+use renew_core::state::{History, leases};
 
 /// Time that the build of a killed renew gets to end.
 const LEFTOVER_PATIENCE: Duration = Duration::from_secs(5);
@@ -131,7 +131,7 @@ impl<'a> Updater<'a> {
     }
 
     /// Fails in a container, whose version is that of its image.
-    pub(crate) fn refuse_container() -> Result<(), Problem> {
+    pub fn refuse_container() -> Result<(), Problem> {
         if !container::is_inside() {
             return Ok(());
         }

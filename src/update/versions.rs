@@ -2,7 +2,7 @@
 
 use semver::Version;
 
-use crate::config::UpdateChannel;
+use renew_core::config::UpdateChannel;
 
 /// A longer tag is no version. It would end up in paths and messages.
 const TAG_BYTES_MAX: usize = 64;

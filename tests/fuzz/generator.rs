@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 /// Numbers at the limits of their types, and strings that only look like numbers.
 const NUMBERS: &[&str] = &[

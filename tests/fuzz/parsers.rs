@@ -1,36 +1,52 @@
 //! The table of all fuzz targets, collected from each layer. A source file that parses input must
 //! be covered by a target or listed as exempt.
 
+mod config;
+mod control;
+mod docker;
+mod doctor;
+mod engine;
+mod events;
+mod git;
+mod health;
+mod http;
+mod init;
+mod lease;
+mod push;
+mod reconcile;
+mod registry;
+mod state;
+mod update;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Parser, corpus, seen, text};
-use crate::secrets::Secrets;
-use crate::state::history::last_lines;
-use crate::text::normalize::normalize;
-use crate::text::sanitize::{one_line, uncoloured};
-use crate::{config, control, docker, git, health, lease, reconcile, state, sys};
+use renew_base::secrets::Secrets;
+use renew_base::text::normalize::normalize;
+use renew_base::text::sanitize::{one_line, uncoloured};
+use renew_core::state::history::last_lines;
 
 /// All of them.
 pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
     let layers = [
-        git::fuzz::PARSERS,
-        docker::fuzz::PARSERS,
-        docker::registry::fuzz::PARSERS,
-        docker::engine::fuzz::PARSERS,
-        sys::http::fuzz::PARSERS,
-        control::fuzz::PARSERS,
-        crate::push::fuzz::PARSERS,
-        config::fuzz::PARSERS,
-        state::fuzz::PARSERS,
-        crate::events::fuzz::PARSERS,
-        reconcile::fuzz::PARSERS,
-        health::fuzz::PARSERS,
-        crate::doctor::fuzz::PARSERS,
-        crate::init::fuzz::PARSERS,
-        lease::fuzz::PARSERS,
-        crate::update::fuzz::PARSERS,
+        config::PARSERS,
+        control::PARSERS,
+        docker::PARSERS,
+        doctor::PARSERS,
+        engine::PARSERS,
+        events::PARSERS,
+        git::PARSERS,
+        health::PARSERS,
+        http::PARSERS,
+        init::PARSERS,
+        lease::PARSERS,
+        push::PARSERS,
+        reconcile::PARSERS,
+        registry::PARSERS,
+        state::PARSERS,
+        update::PARSERS,
         SHOWN,
     ];
     layers.into_iter().flatten()
@@ -38,7 +54,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
 
 const SHOWN: &[Parser] = &[Parser {
     name: "shown-text",
-    sources: &["text/sanitize.rs", "state/history/evidence.rs", "text/normalize.rs"],
+    sources: &["base/text/sanitize.rs", "core/state/history/evidence.rs", "base/text/normalize.rs"],
     words: &[
         "\u{1b}[31m",
         "\u{1b}]0;",
@@ -75,7 +91,7 @@ const OTHERS: &[(&str, &[&str])] = &[
     (
         "passes its input to parsers that are fuzzed",
         &[
-            "docker/registry/mod.rs",
+            "clients/docker/registry/mod.rs",
             "reconcile/apply/from_worktree.rs",
             "stacks/resolve/decrypt.rs",
             "stacks/resolve/env_command.rs",
@@ -96,7 +112,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "stacks/resolve.rs",
             "stacks/resolve/inputs/host_files.rs",
             "stacks/stack/secrets.rs",
-            "secrets/reading.rs",
+            "base/secrets/reading.rs",
             "reconcile/run/change/evidence.rs",
             "stacks/resolve/spec.rs",
             "stacks/source/outlines.rs",
@@ -107,28 +123,31 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/run/targets/images/untracked.rs",
             "reconcile/run/targets/files/encrypted_files.rs",
             "reconcile/takeover/later_additions.rs",
-            "sys/exec.rs",
-            "sys/exec/background.rs",
-            "sys/disk/fs.rs",
+            "base/sys/exec.rs",
+            "base/sys/exec/background.rs",
+            "base/sys/disk/fs.rs",
         ],
     ),
     (
         "reads what whoever runs it says",
         &[
             "cli/common/args.rs",
-            "config/sections/snapshot.rs",
-            "config/value/lease.rs",
-            "config/value/privilege.rs",
+            "core/config/sections/snapshot.rs",
+            "core/config/value/lease.rs",
+            "core/config/value/privilege.rs",
         ],
     ),
-    ("splits a list of paths, and only hashes their metadata", &["git/worktree/fingerprint.rs"]),
-    ("picks ids from git's log of a branch, which git then checks", &["git/repair.rs"]),
+    (
+        "splits a list of paths, and only hashes their metadata",
+        &["clients/git/worktree/fingerprint.rs"],
+    ),
+    ("picks ids from git's log of a branch, which git then checks", &["clients/git/repair.rs"]),
     ("drops the lines that have the mark of ciphertext", &["stacks/stack/dry_run/copy.rs"]),
-    ("hands on the end of a file, to be searched for a mark", &["git/objects/ending.rs"]),
-    ("takes the target of a link as it is", &["git/objects/write_out.rs"]),
+    ("hands on the end of a file, to be searched for a mark", &["clients/git/objects/ending.rs"]),
+    ("takes the target of a link as it is", &["clients/git/objects/write_out.rs"]),
     (
         "cuts a file out of an archive, with checked arithmetic",
-        &["docker/engine/containers/archive.rs"],
+        &["clients/docker/engine/containers/archive.rs"],
     ),
     (
         "reads the plan of another renew as a plain JSON value",
@@ -136,53 +155,57 @@ const OTHERS: &[(&str, &[&str])] = &[
     ),
     (
         "drops entries from a JSON list of the engine",
-        &["docker/engine/view.rs", "docker/engine/containers/written.rs"],
+        &["clients/docker/engine/view.rs", "clients/docker/engine/containers/written.rs"],
     ),
     (
         "takes or edits keys of the JSON that compose writes",
-        &["docker/compose.rs", "docker/compose/build.rs", "docker/engine/containers/hooks.rs"],
+        &[
+            "clients/docker/compose.rs",
+            "clients/docker/compose/build.rs",
+            "clients/docker/engine/containers/hooks.rs",
+        ],
     ),
-    ("looks for words in a text, to tell them", &["docker/compose/unresolved.rs"]),
+    ("looks for words in a text, to tell them", &["clients/docker/compose/unresolved.rs"]),
     ("reads one period in a single pass, with checked arithmetic", &["stacks/stack/policy.rs"]),
     (
         "reads what renew itself says",
         &[
             "cli/common/notices.rs",
-            "config/discover/catalogue.rs",
-            "config/field_type.rs",
+            "core/config/discover/catalogue.rs",
+            "core/config/field_type.rs",
             "control/client.rs",
-            "decide/timing/supervisor.rs",
-            "git/worktree/ownership.rs",
+            "core/decide/timing/supervisor.rs",
+            "clients/git/worktree/ownership.rs",
             "stacks/model/likeness.rs",
-            "state/cache.rs",
-            "state/containers/departed.rs",
-            "state/runs/running_build.rs",
-            "state/runs/running_change.rs",
-            "state/runs/wanted_rollback.rs",
-            "state/self_update/slot_dir.rs",
-            "sys/process/child_record.rs",
+            "core/state/cache.rs",
+            "core/state/containers/departed.rs",
+            "core/state/runs/running_build.rs",
+            "core/state/runs/running_change.rs",
+            "core/state/runs/wanted_rollback.rs",
+            "core/state/self_update/slot_dir.rs",
+            "base/sys/process/child_record.rs",
             "update/trial.rs",
         ],
     ),
     (
         "reads files of the host that only their owner writes",
         &[
-            "git/remote/access.rs",
-            "git/remote/login.rs",
-            "git/handle.rs",
-            "git/discovery.rs",
-            "git/worktree/partial_checkout.rs",
-            "git/worktree/position.rs",
-            "config/sections/notify.rs",
+            "clients/git/remote/access.rs",
+            "clients/git/remote/login.rs",
+            "clients/git/handle.rs",
+            "clients/git/discovery.rs",
+            "clients/git/worktree/partial_checkout.rs",
+            "clients/git/worktree/position.rs",
+            "core/config/sections/notify.rs",
             "notices/preset.rs",
             "push/host/keys.rs",
             "push/sender/fleet.rs",
-            "sys/net/dns.rs",
-            "sys/disk/mount_table.rs",
-            "sys/net/ports.rs",
-            "sys/net/ports/inside.rs",
-            "sys/process/processes.rs",
-            "sys/time/zone.rs",
+            "base/sys/net/dns.rs",
+            "base/sys/disk/mount_table.rs",
+            "base/sys/net/ports.rs",
+            "base/sys/net/ports/inside.rs",
+            "base/sys/process/processes.rs",
+            "base/sys/time/zone.rs",
         ],
     ),
 ];
@@ -194,13 +217,13 @@ fn sources() -> Vec<(String, String)> {
     while let Some(folder) = open.pop() {
         for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
             let name = path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
-            let of_tests = ["tests", "tests.rs", "fuzz.rs", "fake.rs"];
+            let of_tests = ["tests", "tests.rs"];
             if of_tests.iter().any(|test| path.ends_with(test)) {
                 continue;
             }
             if path.is_dir() {
                 open.push(path);
-            } else {
+            } else if name.ends_with(".rs") {
                 found.push((name, fs::read_to_string(&path).unwrap()));
             }
         }
@@ -222,7 +245,7 @@ fn every_source_that_parses_is_fuzzed_or_exempt() {
         let is_known = fuzzed.contains(name.as_str()) || others.contains(name.as_str());
         assert!(
             is_known || sign.is_none(),
-            "src/{name} parses input ({sign:?}): fuzz it in the fuzz.rs of its layer, or say here \
+            "src/{name} parses input ({sign:?}): fuzz it in tests/fuzz/parsers, or say here \
              why that input is trusted"
         );
     }

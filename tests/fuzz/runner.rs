@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::worker::{INPUT, ORDER, STATISTICS};
 use super::{Parser, corpus, parsers, seen};
-use crate::sys::env;
-use crate::sys::exec::{Done, Exec, Job, SystemExec};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::env;
+use renew_base::sys::exec::{Done, Exec, Job, SystemExec};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// The number of generated inputs per parser, unless `SECONDS` is set.
 const INPUTS: &str = "300";
@@ -85,7 +85,7 @@ fn fuzz(parser: &Parser, seed: u64, amount: &str) -> Result<String, String> {
 fn run(parser: &Parser, seed: u64, amount: &str, folder: &Path) -> Done {
     let order = format!("{seed} {amount} {} {}", parser.name, folder.display());
     let job = Job::new(std::env::current_exe().unwrap(), DEADLINE)
-        .args(["--exact", "fuzz::worker::fuzzes_the_requested_parser", "--nocapture"])
+        .args(["--exact", "worker::fuzzes_the_requested_parser", "--nocapture"])
         .env(ORDER, order);
     SystemExec::default().run(&job).unwrap()
 }

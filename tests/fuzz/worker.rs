@@ -13,8 +13,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::generator::Generator;
 use super::{Parser, corpus, parsers};
-use crate::sys::env;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::env;
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// The environment variable with the worker's task: seed, amount, parser and working folder.
 pub(super) const ORDER: &str = "RENEW_FUZZ";

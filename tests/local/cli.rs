@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::crash::assert_no_crash;
-use crate::needs;
+use renew_test_kit::needs;
 
 /// The timeout for anything that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(60);

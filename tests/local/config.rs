@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, last_good};
+use renew_core::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, last_good};
 
 use crate::stopwatch;
 
@@ -69,7 +69,7 @@ fn the_smallest_file_has_every_default() {
     assert_eq!(web.verify.timeout, Duration::from_secs(120));
     assert_eq!(web.timeouts.pull, Duration::from_secs(900));
     assert_eq!((web.keep_releases, web.prune_images), (2, true));
-    assert_eq!(web.orphans, renew::decide::plan::Orphans::Own);
+    assert_eq!(web.orphans, renew_core::decide::plan::Orphans::Own);
     assert_eq!((web.health.peers_required, web.lease.is_none()), (0, true));
 }
 
@@ -577,7 +577,7 @@ fn diagnostics_contain_no_secret() {
 
 #[test]
 fn every_field_of_the_table_is_read() {
-    use renew::config::fields::FIELDS;
+    use renew_core::config::fields::FIELDS;
     for field in FIELDS.iter().filter(|field| !["services", "notify"].contains(&field.path)) {
         // Put a value of the wrong type into each field: a field that is read must report it.
         let mut keys: Vec<&str> = field.path.split('.').collect();

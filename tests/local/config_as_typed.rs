@@ -1,8 +1,8 @@
 //! renew.json as people type it: another spelling gives the same configuration, and one with two
 //! meanings is an error.
 
-use renew::config::field_type::FieldType;
-use renew::config::fields;
+use renew_core::config::field_type::FieldType;
+use renew_core::config::fields;
 use serde_json::{Value, json};
 
 use crate::config::{good, parse, service, shown, top};

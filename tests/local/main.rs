@@ -16,8 +16,6 @@
 mod crash;
 #[path = "../support/default_states.rs"]
 mod default_states;
-#[path = "../support/needs.rs"]
-mod needs;
 #[path = "../support/stopwatch.rs"]
 mod stopwatch;
 
@@ -28,6 +26,7 @@ mod git;
 mod health;
 mod packaging;
 mod released;
+mod released_state;
 mod schedule;
 mod test_notice;
 mod validate;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::needs;
+use renew_test_kit::needs;
 
 const RENEW: &str = env!("CARGO_BIN_EXE_renew");
 

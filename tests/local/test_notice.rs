@@ -1,12 +1,9 @@
 //! `renew test-notice`, with receivers on loopback and real commands.
 
-#[path = "../../src/sys/net/http/fake.rs"]
-#[allow(dead_code, reason = "shared with the unit tests, which use all of it")]
-mod fake;
-
 use std::fs;
 use std::process::Command;
 
+use renew_test_kit::fake_http;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -52,16 +49,16 @@ impl Host {
 }
 
 /// A receiver that asks for a wait, and repeats the token of its address.
-fn server(status: u16) -> (String, fake::Log) {
-    let (port, log) = fake::tcp(move |asked, out| {
-        fake::answer(out, status, &[("Retry-After", "1")], &asked.line)
+fn server(status: u16) -> (String, fake_http::Log) {
+    let (port, log) = fake_http::tcp(move |asked, out| {
+        fake_http::answer(out, status, &[("Retry-After", "1")], &asked.line)
     });
     (format!("http://127.0.0.1:{port}/{TOKEN}?chat_id=1&routing_key={TOKEN}"), log)
 }
 
 #[test]
 fn every_kind_gets_one_notice_unless_it_keeps_state() {
-    for kind in renew::config::NotifyKind::WORDS {
+    for kind in renew_core::config::NotifyKind::WORDS {
         let (url, log) = server(202);
         let [out, _] =
             Host::new(json!([{ "kind": kind, "url": url, "on": ["stale"] }])).test(&[], 0);
@@ -109,7 +106,7 @@ fn mail_gets_the_title_as_a_header_and_as_a_whole_argument() {
         json!([{ "command": ["sh", "-c", script, "{title}"], "template": "Subject: {title}\n" }]),
     );
     host.test(&[], 0);
-    let title = format!("{}: renew sends a test notice", renew::sys::env::hostname());
+    let title = format!("{}: renew sends a test notice", renew_base::sys::env::hostname());
     assert_eq!(host.read("mail"), format!("Subject: {title}\n"));
     assert_eq!(host.read("arguments"), format!("{title}\n{{title}}\n"), "no script is rewritten");
 }

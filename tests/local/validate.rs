@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use chrono::{DateTime, FixedOffset, Utc};
 use renew::cli::validate::{ValidateOptions, ValidationReport, report, run};
-use renew::config::ConfigFile;
+use renew_core::config::ConfigFile;
 use tempfile::TempDir;
 
 use crate::stopwatch;
@@ -55,7 +55,7 @@ fn now() -> DateTime<Utc> {
     "2026-01-01T12:00:00Z".parse().expect("a time")
 }
 
-fn said(findings: &[renew::config::Diagnostic]) -> Vec<String> {
+fn said(findings: &[renew_core::config::Diagnostic]) -> Vec<String> {
     findings.iter().map(|d| format!("{}:{} {}: {}", d.line, d.column, d.path, d.message)).collect()
 }
 

@@ -9,8 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use renew::config;
-use renew::config::fields::FIELDS;
+use renew_core::config;
+use renew_core::config::fields::FIELDS;
 
 pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))

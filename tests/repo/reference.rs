@@ -8,8 +8,8 @@ mod source;
 use std::fs;
 use std::process::Command;
 
-use renew::config::field_type::Preset;
-use renew::config::fields::FIELDS;
+use renew_core::config::field_type::Preset;
+use renew_core::config::fields::FIELDS;
 
 use crate::docs::root;
 use source::{Item, table};
@@ -21,12 +21,12 @@ fn the_generated_pages_are_current() {
     };
     let mut stale = Vec::new();
     for (name, text) in [
-        ("docs/reference/fields.md", page("`src/config/fields.rs`", fields())),
+        ("docs/reference/fields.md", page("`src/core/config/fields.rs`", fields())),
         ("docs/reference/commands.md", page("the help of each command", commands())),
         ("docs/reference/reasons.md", page("the doc comments of enums", reasons())),
         ("docs/reference/json.md", page("the doc comments of structs", json::page())),
-        ("docs/errors.md", page("`src/problem/cause/table.rs`", errors::page())),
-        ("renew.schema.json", renew::config::schema::text()),
+        ("docs/errors.md", page("`src/base/problem/cause/table.rs`", errors::page())),
+        ("renew.schema.json", renew_core::config::schema::text()),
         ("x-renew.schema.json", stack_schema()),
     ] {
         if std::env::var_os("WRITE_DOCS").is_some() {
@@ -109,11 +109,11 @@ fn commands() -> String {
 fn reasons() -> String {
     let mut page = "# Actions, reasons, results and event types\n".to_owned();
     for (title, file, name, more) in [
-        ("Actions", "decide/plan/action.rs", "Step", &[][..]),
-        ("Reasons", "decide/plan/action.rs", "Reason", &["actions", "what you can do"]),
-        ("Results", "decide/outcome.rs", "Outcome", &["exit code"]),
-        ("The `gate`", "decide/outcome.rs", "Gate", &[]),
-        ("Event types", "events/line.rs", "EventName", &[]),
+        ("Actions", "core/decide/plan/action.rs", "Step", &[][..]),
+        ("Reasons", "core/decide/plan/action.rs", "Reason", &["actions", "what you can do"]),
+        ("Results", "core/decide/outcome.rs", "Outcome", &["exit code"]),
+        ("The `gate`", "core/decide/outcome.rs", "Gate", &[]),
+        ("Event types", "core/events/line.rs", "EventName", &[]),
     ] {
         let row = |variant: &Item| {
             let key = variant.code.split('"').nth(1).expect("a public name");

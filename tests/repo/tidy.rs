@@ -1,6 +1,7 @@
 //! Rules for the source that the compiler and clippy cannot check: layers, purity, file size and
 //! comparisons of text. A failure names the file and the fix.
 
+mod crates;
 mod graph;
 mod impls;
 mod imports;
@@ -47,11 +48,11 @@ pub fn sources(below: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
+/// The layer of a source file.
 fn module_of(path: &Path) -> String {
     let below =
         path.strip_prefix(Path::new(env!("CARGO_MANIFEST_DIR")).join("src")).expect("in src");
-    let first = below.components().next().expect("a name").as_os_str().to_string_lossy();
-    first.trim_end_matches(".rs").to_owned()
+    imports::layer(below.to_str().expect("a plain name")).trim_end_matches(".rs").to_owned()
 }
 
 /// The part of a file that ships: everything before its inline test module.
@@ -159,6 +160,8 @@ fn dependencies(manifest: &str) -> Vec<(&str, usize, bool)> {
             inside = line.ends_with("dependencies]");
         } else if let (true, Some((name, _))) = (inside, line.split_once('='))
             && !line.starts_with('#')
+            && !line.starts_with("renew-")
+            && !line.contains(".workspace")
         {
             found.push((name.trim(), number + 1, above.starts_with("# ")));
         }

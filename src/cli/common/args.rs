@@ -10,7 +10,7 @@ use super::command::{
     self, Args, CONFIG, Command, Flag, FlagValue, GLOBAL_OPTIONS, Operands, Usage, VERSION,
 };
 use crate::cli::printing::untrusted_text::one_line;
-use crate::text::suggest::nearest;
+use renew_base::text::suggest::nearest;
 
 /// A parsed command line.
 pub struct CommandLine {

@@ -1,9 +1,9 @@
 //! Publishes the commands that an operator gives.
 
-use crate::config::Config;
-use crate::events::{self, Event};
-use crate::sys::env;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::env;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::Config;
+use renew_core::events::{self, Event};
 
 /// The person who gave a command.
 #[derive(Debug, Clone, Copy)]

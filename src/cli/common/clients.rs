@@ -4,16 +4,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::clients::{Clients, DockerPlace, EngineAddress};
-use crate::config::{Config, Docker};
-use crate::docker::context;
-use crate::docker::credentials::default_config_dir;
-use crate::secrets::{self, Secrets};
-use crate::state::StateDir;
-use crate::sys;
-use crate::sys::exec::SystemExec;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::secrets::{self, Secrets};
+use renew_base::sys;
+use renew_base::sys::exec::SystemExec;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_clients::connections::{Clients, DockerPlace, EngineAddress};
+use renew_clients::docker::context;
+use renew_clients::docker::credentials::default_config_dir;
+use renew_core::config::{Config, Docker};
+use renew_core::state::StateDir;
 
 /// The engine, registry and compose clients for `config`. `stop` cancels their work.
 pub fn clients<'c>(clock: &'c SystemClock, config: &Config, stop: Stop) -> Clients<'c> {

@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 
-use crate::config::ConfigFile;
+use renew_core::config::ConfigFile;
 
 /// A command of the command line.
 #[derive(Debug)]

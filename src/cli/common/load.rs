@@ -2,9 +2,9 @@
 //! network.
 
 use crate::cli::printing::group::some_names;
-use crate::config::{self, Config, ConfigFile, Diagnostic, LoadResult, Service};
-use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::{self, Config, ConfigFile, Diagnostic, LoadResult, Service};
+use renew_core::state::StateDir;
 
 /// The message and the resolution for a missing configuration file.
 pub const NO_CONFIG: (&str, &str) = (

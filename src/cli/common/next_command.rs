@@ -5,10 +5,10 @@ use super::command::{Args, JSON};
 use super::load;
 use crate::cli::printing::output;
 use crate::cli::printing::screen::Screen;
-use crate::config::ConfigFile;
-use crate::decide::next_command::NextCommand;
 use crate::status::HostScan;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::ConfigFile;
+use renew_core::decide::next_command::NextCommand;
 
 /// Follows up on the `typed` command, which has this exit `code`. Returns the exit code.
 pub fn name_others(file: Option<&ConfigFile>, args: &Args, typed: NextCommand, code: u8) -> u8 {

@@ -9,16 +9,16 @@ use std::thread;
 use std::time::Duration;
 
 use super::{clients, load};
-use crate::answers;
 use crate::cli::printing::logging;
-use crate::config::{Config, ConfigFile};
-use crate::events::{self, Audience, EventLine, EventName, Novelty};
 use crate::notices::{Outbox, is_behind, is_forge, is_wanted, keeps_state};
-use crate::sys::container::{self, Lifetime};
-use crate::sys::env;
-use crate::sys::exec::detached::{self, Detached};
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::container::{self, Lifetime};
+use renew_base::sys::env;
+use renew_base::sys::exec::detached::{self, Detached};
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::answers;
+use renew_core::config::{Config, ConfigFile};
+use renew_core::events::{self, Audience, EventLine, EventName, Novelty};
 
 /// The first argument of the second process. The configuration file follows.
 pub(super) const FLAG: &str = "--helper-send-notices";

@@ -14,17 +14,17 @@ use crate::cli::sync::SyncArgs;
 use crate::cli::{
     accept, approve, history, pause, resume, retry, self_update, status, sync, unlock, why,
 };
-use crate::clients::Clients;
-use crate::config::{Config, ConfigFile, PushFollow};
-use crate::decide::timing::scheduler::Trigger;
-use crate::problem::{Cause, Problem};
 use crate::push::host::PushPasses;
 use crate::push::protocol::Remedy;
-use crate::reconcile::Report;
-use crate::stacks::source::pushed::PUSH_TRIGGER;
-use crate::state::runs::last_run::Runner;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, ConfigFile, PushFollow};
+use renew_core::decide::timing::scheduler::Trigger;
+use renew_core::state::runs::last_run::Runner;
+use renew_reconcile::Report;
+use renew_stacks::source::pushed::PUSH_TRIGGER;
 
 /// The passes for the pushes to one daemon.
 pub struct PushedSync {

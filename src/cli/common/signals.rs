@@ -11,8 +11,8 @@ use std::time::Duration;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::daemon::{CANCELLED, DRAIN, Message};
-use crate::sys::threads::stop::{Stop, is_ignored};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::threads::stop::{Stop, is_ignored};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// The flag of a signal is set a moment after the handler wakes, so the handler polls for it. It
 /// finds none if an earlier call has forwarded the signal already.
@@ -77,7 +77,7 @@ impl Signals {
 
     /// Has a signal end the process at once, with these last `words` on standard error. A signal
     /// that the caller had ignored stays ignored, as `nohup` expects.
-    pub(crate) fn exit_with(words: impl Fn() -> String + Clone + Send + 'static) {
+    pub fn exit_with(words: impl Fn() -> String + Clone + Send + 'static) {
         for signal in [SIGINT, SIGTERM, SIGHUP].into_iter().filter(|signal| !is_ignored(*signal)) {
             if let Err(cause) = exit_on(signal, words.clone()) {
                 log::warn!("cannot listen to signals: {cause}");

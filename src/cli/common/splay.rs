@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::clients::clients;
 use super::signals::Signals;
 use super::starter;
-use crate::config::{Config, splay};
-use crate::decide::timing::scheduler::Trigger;
-use crate::reconcile::{self, PassRequest, Report, Synced};
-use crate::state::runs::last_run::Runner;
-use crate::state::{History, StateDir};
-use crate::sys::time::clock::SystemClock;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::{Config, splay};
+use renew_core::decide::timing::scheduler::Trigger;
+use renew_core::state::runs::last_run::Runner;
+use renew_core::state::{History, StateDir};
+use renew_reconcile::{PassRequest, Report, Synced};
 
 /// The time for which this process has to put its fetch off; `None` if there is none, or no
 /// schedule has started it.
@@ -28,7 +28,7 @@ pub(in crate::cli) fn heal(mut request: PassRequest<'_>, signals: &Signals) -> O
     request.services.first()?;
     let clock = SystemClock::default();
     let clients = clients(&clock, request.config, signals.stop.clone());
-    match reconcile::sync(&clients.triggered_by(Trigger::Engine.name()), &request) {
+    match renew_reconcile::sync(&clients.triggered_by(Trigger::Engine.name()), &request) {
         Synced::Done(mut report) if report.services.iter().any(|it| !it.tried.is_empty()) => {
             // No registry was asked, which is nothing to report.
             report.services.iter_mut().for_each(|service| service.remarks = None);

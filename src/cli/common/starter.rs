@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use crate::cli::printing::logging;
-use crate::state::runs::last_run;
-use crate::state::runs::last_run::{LastRun, Runner};
-use crate::sys::env;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::env;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::state::runs::last_run;
+use renew_core::state::runs::last_run::{LastRun, Runner};
 
 /// Number of ancestors that are looked at: a shell, a script and `flock` may stand in between.
 const ANCESTORS_MAX: usize = 5;

@@ -10,14 +10,13 @@ use lexopt::Parser;
 use super::clients::clients;
 use super::{load, notices};
 use crate::cli::printing::logging;
-use crate::config::{Config, ConfigFile, last_good};
-use crate::reconcile;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::lock::FolderLock;
-use crate::sys::process::processes::{self, HostProcess};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
 use crate::update::start::StartKind;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::lock::FolderLock;
+use renew_base::sys::process::processes::{self, HostProcess};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::{Config, ConfigFile, last_good};
 
 /// The longest wait for a move, which may copy two binaries to an SD card.
 const MOVE_MAX: Duration = Duration::from_mins(2);
@@ -38,7 +37,7 @@ pub fn move_out(file: &ConfigFile, start: StartKind) {
     let clock = SystemClock::default();
     let clients = clients(&clock, &config, Stop::default());
     logging::format(config.log_format);
-    if let Err(why) = reconcile::move_state(&clients, &config, &|| check_alone(&config)) {
+    if let Err(why) = renew_reconcile::move_state(&clients, &config, &|| check_alone(&config)) {
         // Cron would mail this after every sync.
         let is_read = start == StartKind::Daemon || logging::is_typed();
         let level = if is_read { log::Level::Info } else { log::Level::Debug };

@@ -12,15 +12,15 @@ use crate::cli::printing::output::EXIT_SETUP;
 use crate::cli::printing::screen::Screen;
 use crate::cli::sync;
 use crate::cli::sync::{SyncArgs, incoming, load_config, pass_request};
-use crate::clients::Clients;
-use crate::config::{Config, ConfigFile, Service};
-use crate::decide::plan::Step;
-use crate::problem::Problem;
-use crate::reconcile::{PassRequest, Report, Restart};
-use crate::stacks::source::target::short;
-use crate::state::history::StoredProblem;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Problem;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, ConfigFile, Service};
+use renew_core::decide::plan::Step;
+use renew_core::state::history::StoredProblem;
+use renew_reconcile::{PassRequest, Report, Restart};
+use renew_stacks::source::target::short;
 
 #[derive(Serialize)]
 struct Document<T> {

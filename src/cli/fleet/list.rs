@@ -16,9 +16,9 @@ use crate::push::pki::encoding::Validity;
 use crate::push::pki::trust::FleetRole;
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::upkeep::{FleetMember, check_clock, for_each_host};
-use crate::stacks::source::target::short;
-use crate::state::history::StoredProblem;
 use crate::status::time::minute;
+use renew_core::state::history::StoredProblem;
+use renew_stacks::source::target::short;
 
 /// Prints the roster, and returns the exit code.
 pub fn list(args: &Args) -> u8 {

@@ -13,13 +13,13 @@ use crate::cli::printing::untrusted_text::one_line;
 use crate::cli::push::chosen_hosts;
 use crate::cli::push::commands::Origin;
 use crate::cli::sync::EXIT_ENGINE;
-use crate::decide::answers::{AgainstGit, CommitResult, Health};
-use crate::decide::outcome::Outcome;
-use crate::problem::{Cause, Problem};
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::upkeep::{FleetMember, for_each_host};
-use crate::stacks::source::target::short;
-use crate::state::history::StoredProblem;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::answers::{AgainstGit, CommitResult, Health};
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::history::StoredProblem;
+use renew_stacks::source::target::short;
 
 /// The key beside a host's status document which says that none of its conditions needs a person.
 pub const ALL_CLEAR: &str = "all_clear";

@@ -2,7 +2,7 @@
 
 use super::group::{Detail, Item, Line, by_cause};
 use super::untrusted_text::one_line;
-use crate::config::Diagnostic;
+use renew_core::config::Diagnostic;
 
 /// The advice below warnings that can be silenced.
 pub const HOW_TO_SILENCE: &str =

@@ -1,7 +1,7 @@
 //! Formats the last output of failed containers and of their health checks.
 
 use super::untrusted_text::one_line;
-use crate::state::history::ContainerEvidence;
+use renew_core::state::history::ContainerEvidence;
 
 /// Quotes the output, with `indent` before each line.
 pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
@@ -29,7 +29,7 @@ pub fn lines(all: &[ContainerEvidence], indent: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::lines;
-    use crate::state::history::ContainerEvidence;
+    use renew_core::state::history::ContainerEvidence;
 
     #[test]
     fn output_is_quoted_and_its_absence_is_explained() {

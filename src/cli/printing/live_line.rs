@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::table::WIDTH;
 use super::untrusted_text::one_line;
-use crate::config::hints;
-use crate::sys::env;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::env;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::hints;
 
 /// Goes to the beginning of the line, and erases it (ECMA-48, `EL`).
 const ERASE: &str = "\r\u{1b}[K";

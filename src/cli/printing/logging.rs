@@ -16,10 +16,11 @@ use log::{Level, LevelFilter};
 use super::live_line;
 use super::render::LoggedDetail;
 use super::untrusted_text::one_line;
-use crate::config::hints;
-use crate::config::value::choice::LogFormat;
-use crate::reconcile::{PROGRESS_LOG, STEP_LOG};
-use crate::{secrets, sys};
+use renew_base::secrets;
+use renew_base::sys;
+use renew_core::config::hints;
+use renew_core::config::value::choice::LogFormat;
+use renew_reconcile::{PROGRESS_LOG, STEP_LOG};
 
 /// Libraries that log only warnings and errors, regardless of `RUST_LOG`. At lower levels they
 /// print requests and responses, which contain the environment of containers.
@@ -137,7 +138,7 @@ pub fn has_terminal() -> bool {
 /// Returns true if a person is taken to wait for the answer. Beside the daemon in its container no timer
 /// starts a command, and `docker exec` passes a terminal only if it is told to.
 pub fn is_typed() -> bool {
-    has_terminal() || crate::sys::container::own().is_some_and(|own| own.runs_daemon)
+    has_terminal() || renew_base::sys::container::own().is_some_and(|own| own.runs_daemon)
 }
 
 /// Returns true if a stream leads to the journal: `JOURNAL_STREAM` names its device and inode

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::group::Detail;
 use super::render;
-use crate::problem::Problem;
-use crate::reconcile::Report;
+use renew_base::problem::Problem;
+use renew_reconcile::Report;
 
 /// Exit code for a problem with the configuration, git or a compose file.
 pub const EXIT_SETUP: u8 = 1;

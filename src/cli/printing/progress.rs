@@ -8,10 +8,10 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::live_line::{LiveLine, can_redraw};
-use crate::state::StateDir;
-use crate::state::runs::running_change::RunningChange;
 use crate::status::time::rounded;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::state::StateDir;
+use renew_core::state::runs::running_change::RunningChange;
 
 /// The time between two polls, and so before the first line.
 const REDRAW_EVERY: Duration = Duration::from_millis(500);

@@ -11,15 +11,15 @@ use chrono::{DateTime, Utc};
 
 use super::render::is_news;
 use super::untrusted_text::one_line;
-use crate::decide::plan::Reason;
-use crate::decide::repeat::is_due;
-use crate::events::{Concern, EventName, Lasting, OpenProblem};
-use crate::problem::{Cause, Trouble};
-use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::state::StateDir;
-use crate::state::events::reported;
-use crate::state::events::reported::{ReportedProblem, ReportedProblems};
 use crate::status::time::ago;
+use renew_base::problem::{Cause, Trouble};
+use renew_core::decide::plan::Reason;
+use renew_core::decide::repeat::is_due;
+use renew_core::events::{Concern, EventName, Lasting, OpenProblem};
+use renew_core::state::StateDir;
+use renew_core::state::events::reported;
+use renew_core::state::events::reported::{ReportedProblem, ReportedProblems};
+use renew_reconcile::{Outcome, Report, ServiceReport};
 
 /// The reader of a sync's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Formats the releases that a service can go back to.
 
-use crate::stacks::source::target::short;
-use crate::state::snapshots::REPLACES;
 use crate::status::time::minute;
 use crate::status::{KeptImage, KeptRelease};
-use crate::text::sanitize::short_id;
+use renew_base::text::sanitize::short_id;
+use renew_core::state::snapshots::REPLACES;
+use renew_stacks::source::target::short;
 
 /// Lists the releases, the newest first, each with the command that returns to it.
 pub fn lines(name: &str, current: u64, releases: &[KeptRelease]) -> Vec<String> {

@@ -12,15 +12,15 @@ use super::last_output;
 use super::screen::Screen;
 use super::table::Table;
 use super::untrusted_text::{self, one_line};
-use crate::config::hints;
-use crate::decide::plan::{Action, Reason, Step};
-use crate::lease::SlotOutlook;
-use crate::problem::Cause;
-use crate::reconcile::{Outcome, Report, ServiceReport, bytes};
-use crate::stacks::source::target::short;
-use crate::state::history::{self, ContainerEvidence};
 use crate::status::time;
 use brief::Omitted;
+use renew_base::problem::Cause;
+use renew_clients::lease::SlotOutlook;
+use renew_core::config::hints;
+use renew_core::decide::plan::{Action, Reason, Step};
+use renew_core::state::history::{self, ContainerEvidence};
+use renew_reconcile::{Outcome, Report, ServiceReport, bytes};
+use renew_stacks::source::target::short;
 
 #[derive(Serialize)]
 struct Document<'r> {
@@ -438,10 +438,10 @@ fn write_groups(
 #[cfg(test)]
 mod tests {
     use super::{Detail, plan, problems};
-    use crate::decide::plan::{Action, ImagePair, Reason, Step};
-    use crate::problem::{Cause, Problem, ask_for_output, look_at_logs};
-    use crate::reconcile::{Report, ServiceReport};
-    use crate::state::history::ContainerEvidence;
+    use renew_base::problem::{Cause, Problem, ask_for_output, look_at_logs};
+    use renew_core::decide::plan::{Action, ImagePair, Reason, Step};
+    use renew_core::state::history::ContainerEvidence;
+    use renew_reconcile::{Report, ServiceReport};
 
     fn stopped(names: &[&str]) -> Report {
         let problem = Problem::setup(Cause::GitFailed, "fatal: \u{1b}[31ma\n\n\tb\n", "mend it");
@@ -504,7 +504,7 @@ mod tests {
                 containers: Vec::new(),
             };
             let blocked = |key: &str, why| Action {
-                gist: crate::decide::plan::Gist::Obstacle(key.to_owned()),
+                gist: renew_core::decide::plan::Gist::Obstacle(key.to_owned()),
                 ..action("web", Step::Nothing, Reason::Blocked, &format!("{key}: {why}"))
             };
             let mut report = ServiceReport::new(&name);

@@ -2,9 +2,9 @@
 
 use super::table::{WIDTH, wrap};
 use super::untrusted_text::{lines, one_line};
-use crate::config::hints;
 use crate::status::time;
-use crate::sys::env;
+use renew_base::sys::env;
+use renew_core::config::hints;
 
 /// The properties of standard output.
 #[derive(Debug, Clone, Copy)]

@@ -1,7 +1,7 @@
 //! Makes text from git, compose and registries safe to print. Never changes its meaning.
 
-use crate::secrets;
-use crate::text::sanitize;
+use renew_base::secrets;
+use renew_base::text::sanitize;
 
 /// Returns the text as one line, with secrets hidden and control characters escaped.
 pub fn one_line(text: &str) -> String {

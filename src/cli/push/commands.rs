@@ -1,9 +1,9 @@
 //! Rewrites the commands that a host suggests, so that they work on the operator's machine.
 
-use crate::config::SELF_LEASE;
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::link::HostAddress;
-use crate::text::sanitize::shell_word;
+use renew_base::text::sanitize::shell_word;
+use renew_core::config::SELF_LEASE;
 
 /// The commands that `renew push` has too, with the host before the service.
 const SERVICE_VERBS: &[&str] =

@@ -12,11 +12,11 @@ use crate::cli::printing::output::EXIT_SETUP;
 use crate::cli::printing::screen::Screen;
 use crate::cli::unlock::HOLDER;
 use crate::cli::why::text::{Passage, render};
-use crate::problem::{Cause, Problem};
 use crate::push::protocol::Remedy;
 use crate::push::sender::fleet::Fleet;
 use crate::push::sender::upkeep::FleetMember;
-use crate::state::history::StoredProblem;
+use renew_base::problem::{Cause, Problem};
+use renew_core::state::history::StoredProblem;
 
 /// Reads the remedy that a verb names, and checks its options.
 pub fn named(verb: &str, service: &str, args: &Args) -> Usage<Option<Remedy>> {

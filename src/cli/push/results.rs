@@ -13,15 +13,15 @@ use crate::cli::printing::table::Table;
 use crate::cli::printing::untrusted_text::one_line;
 use crate::cli::printing::{last_output, output};
 use crate::cli::sync::{EXIT_ENGINE, EXIT_REFUSED};
-use crate::decide::outcome::Outcome;
-use crate::decide::plan::{Reason, Step};
-use crate::lease::SlotOutlook;
-use crate::problem::{Cause, Problem, Trouble};
 use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostChoice, HostResult, Rollout, n_reached};
 use crate::push::sender::self_update::UpdateEnd;
-use crate::stacks::source::target::short;
-use crate::state::history::{ContainerEvidence, StoredProblem};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_clients::lease::SlotOutlook;
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::plan::{Reason, Step};
+use renew_core::state::history::{ContainerEvidence, StoredProblem};
+use renew_stacks::source::target::short;
 
 /// Length at which the table cuts a message off.
 const DETAIL_CHARS_MAX: usize = 70;

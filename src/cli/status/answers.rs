@@ -1,15 +1,15 @@
 //! The newest commit and both answers, as text.
 
-use crate::answers::ServiceAnswers;
 use crate::cli::printing::progress;
 use crate::cli::printing::screen::{Screen, Tone};
 use crate::cli::printing::table::Table;
 use crate::cli::printing::untrusted_text::one_line;
-use crate::config::hints;
-use crate::decide::answers::{AgainstGit, CommitResult};
-use crate::stacks::source::target::short;
 use crate::status::time::ago;
 use crate::status::{Conditions, HeadPart, HostStatus, ServiceStatus};
+use renew_core::answers::ServiceAnswers;
+use renew_core::config::hints;
+use renew_core::decide::answers::{AgainstGit, CommitResult};
+use renew_stacks::source::target::short;
 
 /// Names the newest commit, and says whether it runs.
 pub fn head(status: &HostStatus, screen: Screen) -> String {

@@ -4,14 +4,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::answers::{ComposeAnswer, EngineSight};
 use crate::cli::common::clients::clients;
-use crate::config::Config;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::poll_health;
 use crate::status::{HostScan, Overview};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::answers::{ComposeAnswer, EngineSight};
+use renew_core::config::Config;
+use renew_reconcile::poll_health;
 
 /// After this time the stored status is shown.
 pub const DEADLINE: Duration = Duration::from_secs(10);

@@ -2,12 +2,12 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::decide::plan::ServiceKey;
-use crate::state::runs::last_run::{LastRun, Runner};
 use crate::status::time::{ago, minute, rounded};
 use crate::status::{HostStatus, Live, LiveWorkers};
-use crate::sys::container::{self, ComposeOrigin};
-use crate::sys::env::hostname;
+use renew_base::sys::container::{self, ComposeOrigin};
+use renew_base::sys::env::hostname;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::runs::last_run::{LastRun, Runner};
 
 /// From this age on, the line stresses the silence instead of the run.
 const LONG_AGO: TimeDelta = TimeDelta::hours(1);

@@ -9,20 +9,20 @@ use crate::cli::printing::screen::{Screen, Tone};
 use crate::cli::printing::table::Table;
 use crate::cli::printing::untrusted_text;
 use crate::cli::printing::untrusted_text::one_line;
-use crate::decide::outcome::Outcome;
-use crate::decide::plan::Reason;
-use crate::problem::Cause;
-use crate::reconcile::pause_in_words;
-use crate::stacks::source::target::short;
-use crate::state::StoredKey::Known;
-use crate::state::record::pending::Pending;
-use crate::state::{DataCopy, SavedWorkEntry};
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{
     Condition, HostStatus, Overview, PushStatus, ServiceStatus, UpdateStatus, Urgency,
 };
-use crate::text::sanitize::short_id;
-use crate::text::size::bytes;
+use renew_base::problem::Cause;
+use renew_base::text::sanitize::short_id;
+use renew_base::text::size::bytes;
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::plan::Reason;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::record::pending::Pending;
+use renew_core::state::{DataCopy, SavedWorkEntry};
+use renew_reconcile::pause_in_words;
+use renew_stacks::source::target::short;
 
 /// Renders the status. If it is higher than the screen, the services that are well give way: first
 /// their images, then their rows. The other images go last, if that helps. Problems always stay.

@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::clients::Clients;
-use crate::config::checks::disk;
-use crate::config::discover::AllStacks;
-use crate::config::value::ValueError;
-use crate::config::{ConfigFile, Diagnostic, Loaded, Service, tree_top};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::dry_run::DryRun;
-use crate::stacks::stack::dry_run::copy::CloneCopy;
-use crate::sys::disk::fs::real;
-use crate::sys::env;
-use crate::{config, git, init};
+use crate::init;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::env;
+use renew_clients::connections::Clients;
+use renew_clients::git;
+use renew_core::config;
+use renew_core::config::checks::disk;
+use renew_core::config::discover::AllStacks;
+use renew_core::config::value::ValueError;
+use renew_core::config::{ConfigFile, Diagnostic, Loaded, Service, tree_top};
+use renew_stacks::stack::dry_run::DryRun;
+use renew_stacks::stack::dry_run::copy::CloneCopy;
 
 /// The time limit for listing the files of a clone.
 const GIT_DEADLINE: Duration = Duration::from_secs(60);

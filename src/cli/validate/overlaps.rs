@@ -4,11 +4,11 @@
 use std::path::Path;
 
 use crate::cli::common::clients::clients;
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Loaded, PlaceKind};
-use crate::stacks::stack::overlaps::obstacles_to_overlap;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, Loaded, PlaceKind};
+use renew_stacks::stack::overlaps::obstacles_to_overlap;
 
 /// Checks all services. A stack that does not resolve here is passed over, since `renew plan` tells.
 pub fn check(loaded: &Loaded, file: &Path) -> Vec<Diagnostic> {

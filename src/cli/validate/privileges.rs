@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::cli::common::clients::clients;
-use crate::config::value::ValueError;
-use crate::config::value::choice::Whole;
-use crate::config::value::privilege::Ask;
-use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
-use crate::problem::Cause;
-use crate::stacks::stack::containment::covers;
-use crate::stacks::stack::containment::requests::asked_for;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Cause;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::value::ValueError;
+use renew_core::config::value::choice::Whole;
+use renew_core::config::value::privilege::Ask;
+use renew_core::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, tree_top};
+use renew_stacks::stack::containment::covers;
+use renew_stacks::stack::containment::requests::asked_for;
 
 /// The result of the comparison.
 #[derive(Debug, Default)]

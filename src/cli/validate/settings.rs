@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use crate::cli::common::clients::clients;
-use crate::config::stack_settings::{Origin, Setting};
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Loaded, Place, PlaceKind, Service};
-use crate::problem::Cause;
-use crate::stacks::stack::working_tree::settings_in_working_tree;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::Cause;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::stack_settings::{Origin, Setting};
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, Loaded, Place, PlaceKind, Service};
+use renew_stacks::stack::working_tree::settings_in_working_tree;
 
 /// A setting that a stack may have under `x-renew`, and that some place gives.
 #[derive(Debug, Clone, Serialize)]
@@ -94,7 +94,7 @@ fn origins(service: &Service, of_stacks: &[(Setting, (PathBuf, usize))]) -> Vec<
     holding
         .map(|(it, from)| SettingOrigin {
             key: it.key.clone(),
-            value: crate::secrets::hide(&it.value),
+            value: renew_base::secrets::hide(&it.value),
             from: from.clone(),
         })
         .collect()

@@ -4,13 +4,13 @@
 use std::path::Path;
 
 use crate::cli::common::clients::clients;
-use crate::config::value::ValueError;
-use crate::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
-use crate::decide::snapshots::Method;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::unmounted_entries;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_core::config::value::ValueError;
+use renew_core::config::{Config, Diagnostic, Loaded, PlaceKind, Service};
+use renew_core::decide::snapshots::Method;
+use renew_reconcile::unmounted_entries;
 
 /// Returns the warnings about snapshots. The file loads all the same, since a run
 /// blocks only the changes concerned.

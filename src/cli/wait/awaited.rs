@@ -3,24 +3,24 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::answers::CommitAnswer;
 use crate::cli::common::clients::clients;
 use crate::cli::common::command::Usage;
-use crate::clients::Clients;
-use crate::config::{Config, Repo};
-use crate::git::Git;
-use crate::git::fast_forward::is_ancestor;
-use crate::git::remote::fetch::remote_id;
-use crate::git::worktree::position;
-use crate::problem::{Cause, Problem};
-use crate::stacks::source::open::open_for_plan;
-use crate::stacks::source::pushed::follows_branch;
-use crate::state::StateDir;
-use crate::state::repository::head::Head;
-use crate::state::repository::pushed;
 use crate::status::Conditions;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_clients::connections::Clients;
+use renew_clients::git::Git;
+use renew_clients::git::fast_forward::is_ancestor;
+use renew_clients::git::remote::fetch::remote_id;
+use renew_clients::git::worktree::position;
+use renew_core::answers::CommitAnswer;
+use renew_core::config::{Config, Repo};
+use renew_core::state::StateDir;
+use renew_core::state::repository::head::Head;
+use renew_core::state::repository::pushed;
+use renew_stacks::source::open::open_for_plan;
+use renew_stacks::source::pushed::follows_branch;
 
 /// From the shortest abbreviation that git takes to a whole SHA-256.
 const ID_CHARS: RangeInclusive<usize> = 4..=64;

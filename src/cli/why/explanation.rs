@@ -3,14 +3,14 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::decide::outcome::Outcome;
-use crate::decide::plan::Reason;
-use crate::problem::Problem;
-use crate::reconcile::{Incident, IncidentKind};
-use crate::state::StateDir;
-use crate::state::StoredKey::Known;
-use crate::state::history::{ContainerEvidence, HistoryEntry, StoredProblem};
 use crate::status::{KeptRelease, ServiceStatus};
+use renew_base::problem::Problem;
+use renew_core::answers::{Incident, IncidentKind};
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::plan::Reason;
+use renew_core::state::StateDir;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::{ContainerEvidence, HistoryEntry, StoredProblem};
 
 /// The explanation of a service's state.
 #[derive(Serialize)]

@@ -8,18 +8,18 @@ use crate::cli::history::images;
 use crate::cli::printing::group::Explained;
 use crate::cli::printing::screen::Screen;
 use crate::cli::printing::{last_output, releases, untrusted_text};
-use crate::decide::next_command::NextCommand;
-use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::Reason;
-use crate::problem::Cause;
-use crate::reconcile::pause_in_words;
-use crate::stacks::source::target::short;
-use crate::state::Release;
-use crate::state::StoredKey::{self, Known};
-use crate::state::history::{HistoryEntry, PastAction, StoredProblem};
-use crate::state::snapshots::REPLACES;
 use crate::status::time::{ago, minute, took};
 use crate::status::{Condition, Kind, Overview, ServiceStatus};
+use renew_base::problem::Cause;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::outcome::{Gate, Outcome};
+use renew_core::decide::plan::Reason;
+use renew_core::state::Release;
+use renew_core::state::StoredKey::{self, Known};
+use renew_core::state::history::{HistoryEntry, PastAction, StoredProblem};
+use renew_core::state::snapshots::REPLACES;
+use renew_reconcile::pause_in_words;
+use renew_stacks::source::target::short;
 
 /// Some lines of an explanation.
 #[derive(Serialize, Deserialize)]
@@ -277,5 +277,5 @@ fn push_action(done: &PastAction, lines: &mut Vec<String>) {
 }
 
 fn short_id(image_id: Option<&str>) -> &str {
-    image_id.map_or("none", crate::text::sanitize::short_id)
+    image_id.map_or("none", renew_base::text::sanitize::short_id)
 }

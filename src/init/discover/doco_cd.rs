@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::tree::{Tree, folder_of, name_of};
-use crate::config::value::name::normalised_project;
 use crate::init::draft::Draft;
 use crate::init::entry::DraftService;
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::text::yaml::Yaml;
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::yaml::Yaml;
+use renew_core::config::value::name::normalised_project;
 
 const FILES: [&str; 2] = [".doco-cd.yaml", ".doco-cd.yml"];
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::tree::{Tree, folder_of, listed, name_of};
 use crate::init::draft::Draft;
 use crate::init::entry::DraftService;
-use crate::text::dotenv;
+use renew_base::text::dotenv;
 
 /// The folders in these are hosts.
 const OF_HOSTS: &[&str] = &["hosts", "machines"];

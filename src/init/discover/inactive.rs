@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::tree::{Tree, folder_of, name_of, words_of};
-use crate::sys::disk::path::normal;
+use renew_base::sys::disk::path::normal;
 
 /// The names of folders whose stacks do not run.
 struct Kind {

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::tree::{Tree, folder_of, name_of};
-use crate::config::value::name::normalised_project;
 use crate::init::entry::{DraftService, Layout, service_name};
-use crate::text::glob::wildcard;
+use renew_base::text::glob::wildcard;
+use renew_core::config::value::name::normalised_project;
 
 impl Layout {
     /// The files of the stack that it finds at the place of a compose file.

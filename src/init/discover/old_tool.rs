@@ -6,7 +6,7 @@ use super::tree::{Tree, name_of};
 use crate::doctor::UPDATERS;
 use crate::init::draft::Draft;
 use crate::init::entry::{DraftService, OBSERVE};
-use crate::text::yaml::Yaml;
+use renew_base::text::yaml::Yaml;
 
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
 const CONSOLES: &[&str] = &[

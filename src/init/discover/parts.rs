@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use super::tree::{Tree, is_called, is_hidden};
 use crate::init::entry::DraftService;
 use crate::init::selection::Selection;
-use crate::stacks::resolve::inputs::included::with_included;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::path::normal;
-use crate::text::yaml::Yaml;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::path::normal;
+use renew_base::text::yaml::Yaml;
+use renew_stacks::resolve::inputs::included::with_included;
 
 /// Such files are there for compose or for people, and not for a container.
 const UNMOUNTED_FILE_WORDS: &[&str] = &["compose", "env", "md"];

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::config::default_files::{ENV, compose_files_among};
-use crate::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
-use crate::config::value::name::normalised_project;
-use crate::git::{self, EntryKind, Git};
-use crate::problem::Problem;
-use crate::problem::foreign::decrypt::is_encrypted;
-use crate::sys::disk::fs::{real, text_or_empty};
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::text::dotenv;
-use crate::text::yaml::Yaml;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::decrypt::is_encrypted;
+use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::dotenv;
+use renew_base::text::yaml::Yaml;
+use renew_clients::git::{self, EntryKind, Git};
+use renew_core::config::default_files::{ENV, compose_files_among};
+use renew_core::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
+use renew_core::config::value::name::normalised_project;
 
 /// Words in the name of a compose file for a server.
 pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];

@@ -3,11 +3,11 @@
 use serde_json::json;
 
 use super::{Host, failed, line};
-use crate::config::{self, Notify, NotifyKind};
-use crate::events::EventLine;
-use crate::fuzz::random::Random;
 use crate::notices::markup::Markup;
 use crate::notices::preset::Notice;
+use renew_core::config::{self, Notify, NotifyKind};
+use renew_core::events::EventLine;
+use renew_test_kit::random::Random;
 
 const RETRY: &str = "`renew retry shop`";
 

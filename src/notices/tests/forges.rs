@@ -11,11 +11,11 @@ use crate::notices::courier::{catch_up, is_behind};
 use crate::notices::deliver::Post;
 use crate::notices::forge::{self, CommitState};
 use crate::notices::host_status::{self, Statuses};
-use crate::state::events::receivers::{PendingStatus, ReceiverState};
-use crate::sys::disk::fs::real;
-use crate::sys::env::hostname;
-use crate::sys::exec::SystemExec;
-use crate::sys::net::http::fake::{self, Log};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::env::hostname;
+use renew_base::sys::exec::SystemExec;
+use renew_core::state::events::receivers::{PendingStatus, ReceiverState};
+use renew_test_kit::fake_http::{self, Log};
 
 pub const KINDS: [&str; 3] = ["github", "gitea", "gitlab"];
 
@@ -68,9 +68,9 @@ fn statuses(log: &Log) -> Vec<String> {
 fn a_forge_that_has_worked_gets_its_verdict_after_a_404() {
     let is_routed = Arc::new(AtomicBool::new(true));
     let routes = Arc::clone(&is_routed);
-    let (port, log) = fake::tcp(move |asked, out| {
+    let (port, log) = fake_http::tcp(move |asked, out| {
         let is_found = routes.load(Ordering::SeqCst) && !asked.line.ends_with("/gone");
-        fake::answer(out, if is_found { 201 } else { 404 }, &[], "");
+        fake_http::answer(out, if is_found { 201 } else { 404 }, &[], "");
     });
     let url = format!("http://127.0.0.1:{port}/api/v1/repos/o/r");
     let host = Host::new(json!([{ "kind": "gitea", "url": url }]));

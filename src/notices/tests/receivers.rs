@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{Host, body, failed, received, server};
-use crate::config::{Notify, NotifyKind, NotifyOn};
-use crate::events::{self, Event};
 use crate::notices::is_behind;
-use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
-use crate::sys::net::http::fake;
-use crate::sys::net::http::fake::Log;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::{Notify, NotifyKind, NotifyOn};
+use renew_core::events::{self, Event};
+use renew_core::state::StateDir;
+use renew_test_kit::fake_http;
+use renew_test_kit::fake_http::Log;
 
 /// A host with one receiver whose status can be changed. Only what it takes is logged.
 struct Paged {
@@ -27,10 +27,10 @@ impl Paged {
         let (status, taken) =
             (Arc::new(AtomicU16::new(200)), Arc::new(std::sync::Mutex::new(Vec::new())));
         let (told, log) = (Arc::clone(&status), Arc::clone(&taken));
-        let (port, _) = fake::tcp(move |asked, out| {
+        let (port, _) = fake_http::tcp(move |asked, out| {
             let status = told.load(Ordering::SeqCst);
             log.lock().unwrap().extend((status == 200).then(|| body(asked)));
-            fake::answer(out, status, &[], "");
+            fake_http::answer(out, status, &[], "");
         });
         let mut host = Host::new(
             json!([{ "kind": kind, "url": format!("http://127.0.0.1:{port}/?routing_key=k") }]),
@@ -61,7 +61,7 @@ impl Paged {
     }
 
     fn actions(&mut self, fails: bool, status: u16) -> Vec<String> {
-        let host = crate::sys::env::hostname();
+        let host = renew_base::sys::env::hostname();
         let words = |it: &Value| {
             format!("{} {}", it["event_action"], it["dedup_key"]).replace('"', "").replacen(
                 &format!(" {host}"),
@@ -202,7 +202,7 @@ fn plain_http_to_another_host_needs_allow_http() {
     let parse = |receiver: Value| {
         let services = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
         let text = json!({ "notify": [receiver], "services": services }).to_string();
-        crate::config::parse(text.as_bytes(), "/etc/renew/renew.json".as_ref())
+        renew_core::config::parse(text.as_bytes(), "/etc/renew/renew.json".as_ref())
     };
     let errors = parse(json!({ "url": "http://nas.lan/ops" })).unwrap_err();
     assert!(errors[0].hint.as_ref().unwrap().contains("allow_http"), "{errors:?}");

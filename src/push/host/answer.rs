@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use crate::control::connection::Connection;
 use crate::control::http::{RequestError, RequestHead, ServerResponse};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::state::history::ProblemSince;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::state::history::ProblemSince;
 
 /// The host's end of a connection.
 pub type HostStream<'c> = StreamOwned<ServerConnection, &'c mut Connection>;

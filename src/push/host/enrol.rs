@@ -10,7 +10,6 @@ use super::answer::{OpenRequest, Routed, malformed, refuse, unreadable};
 use super::keys::{FILE_BYTES_MAX, HostKeys, HostMembership};
 use super::runs::PushHost;
 use crate::control::http::{self, ServerResponse};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::PrivateKey;
 use crate::push::pki::encoding::{
     CertificateBytes, Validity, fleet_id, from_pem, public_key, revocations_pem,
@@ -18,7 +17,8 @@ use crate::push::pki::encoding::{
 use crate::push::pki::tls::{ENROL_AGAIN, ExpectedHost, Operator};
 use crate::push::pki::trust::{FleetRole, FleetTrust, is_name, name_in};
 use crate::push::protocol::{CertificateUpdate, EnrolRequest};
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::Clock;
 
 /// The longest body that a stranger may send. A real one has under 1 KiB.
 const ENROL_BYTES_MAX: u64 = 4096;

@@ -11,7 +11,6 @@ use rustls::ServerConnection;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 
-use crate::problem::{Cause, Problem};
 use crate::push::invitation::InvitationCode;
 use crate::push::pki::authority::{PrivateKey, random};
 use crate::push::pki::encoding::{
@@ -19,12 +18,13 @@ use crate::push::pki::encoding::{
 };
 use crate::push::pki::tls::{ENROL_AGAIN, Operator, pin};
 use crate::push::pki::trust::{CertificateFlaw, FleetRole, FleetTrust, is_name};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::lock::Lock;
-use crate::sys::disk::trust::Owners;
-use crate::sys::disk::{fs, temp, trust};
-use crate::sys::exec::Cancel;
-use crate::sys::time::clock::SystemClock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::disk::trust::Owners;
+use renew_base::sys::disk::{fs, temp, trust};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::time::clock::SystemClock;
 
 /// The file with the key, the certificate, the authority and the revocation list.
 pub const MEMBERSHIP_FILE: &str = "host.pem";

@@ -14,10 +14,10 @@ use super::{enrol, routes};
 use crate::control::connection::Connection;
 use crate::control::http;
 use crate::control::server::{self, Limits};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::tls::{self, Operator, ServerKeys};
-use crate::sys::threads::stoppable_wait::StoppableWait;
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::stoppable_wait::StoppableWait;
+use renew_base::sys::time::clock::Clock;
 
 /// Handshake and head have to arrive within `timeout`. rustls holds at most 64 KiB of a handshake.
 const LIMITS: Limits = Limits {

@@ -6,17 +6,17 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::problem::{Cause, Problem, Trouble};
 use crate::push::protocol::{ReleaseSummary, Remedy, no_route};
-use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::stacks::source::target::short;
-use crate::state::StoredKey::Known;
-use crate::state::repository::pushed::{PushOrder, PushRun};
-use crate::state::{History, StateDir};
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::repository::pushed::{PushOrder, PushRun};
+use renew_core::state::{History, StateDir};
+use renew_reconcile::{Outcome, Report, ServiceReport};
+use renew_stacks::source::target::short;
 
 /// The longest wait for another run of a service, and the number of such waits.
 const BUSY_PATIENCE: Duration = Duration::from_mins(10);

@@ -13,25 +13,24 @@ use super::keys::{HostKeys, identify};
 use super::outcome::current_release;
 use super::runs::PushHost;
 use super::{enrol, self_update};
-use crate::config::{Config, PushFollow};
 use crate::control::http::{RequestHead, ServerResponse};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::random;
 use crate::push::pki::tls::Operator;
 use crate::push::protocol::{
     self, FollowRequest, HostHealth, PackHeaders, Remedy, RollbackRequest, no_route, preferred_wait,
 };
-use crate::reconcile;
-use crate::reconcile::{PushIntake, bytes};
-use crate::stacks::source::target::short;
-use crate::state::repository::pushed::{PushOrder, PushRun};
-use crate::state::repository::{commits, pushed};
-use crate::state::self_update::slot_dir::SlotDir;
 use crate::status::UpdateStatus;
-use crate::sys::disk::spool;
-use crate::sys::disk::temp::TempDir;
-use crate::sys::sha256::{copy_hashing, hex};
-use crate::sys::time::clock::Clock;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::spool;
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::sha256::{copy_hashing, hex};
+use renew_base::sys::time::clock::Clock;
+use renew_core::config::{Config, PushFollow};
+use renew_core::state::repository::pushed::{PushOrder, PushRun};
+use renew_core::state::repository::{commits, pushed};
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_reconcile::{PushIntake, bytes};
+use renew_stacks::source::target::short;
 
 type Handler = fn(&Arc<PushHost>, &Operator, &mut OpenRequest<'_, '_>) -> Routed;
 
@@ -202,7 +201,8 @@ fn rollback(
         // The record comes first: after a crash, a repeated request must not go back twice.
         pushed::save_run(&state, &run).map_err(refuse)?;
         wait_until_idle(host, &service)?;
-        let release = reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
+        let release =
+            renew_reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
         host.audit(operator, &run, &format!("to release {}", release.id));
         permit.start().map_err(refuse)?;
     }
@@ -217,7 +217,7 @@ fn follow(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'
     if let Some(permit) = host.admit(&run)? {
         wait_until_idle(host, &service)?;
         // Ending a hold twice does no harm, so this run is recorded only with its answer.
-        let hold = reconcile::follow(&config, &service).map_err(refuse)?;
+        let hold = renew_reconcile::follow(&config, &service).map_err(refuse)?;
         host.audit(operator, &run, if hold.is_some() { "the hold has ended" } else { "no hold" });
         permit.start().map_err(refuse)?;
     }

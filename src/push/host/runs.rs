@@ -11,18 +11,18 @@ use serde_json::json;
 
 use super::answer::{Routed, malformed, refuse, refuse_with};
 use super::outcome::{PushPasses, RunSetting};
-use crate::config::Config;
 use crate::control::http::ServerResponse;
-use crate::events::{self, Event};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::tls::Operator;
-use crate::reconcile::Report;
-use crate::state::StateDir;
-use crate::state::repository::pushed;
-use crate::state::repository::pushed::{PushOrder, PushRun};
-use crate::sys::threads::mutex::locked;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_core::config::Config;
+use renew_core::events::{self, Event};
+use renew_core::state::StateDir;
+use renew_core::state::repository::pushed;
+use renew_core::state::repository::pushed::{PushOrder, PushRun};
+use renew_reconcile::Report;
 
 /// The part of a daemon that takes pushes.
 pub struct PushHost {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use super::answer::{OpenRequest, Routed, malformed, refuse};
 use super::runs::PushHost;
 use crate::control::http::ServerResponse;
-use crate::events::{self, Event};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::tls::Operator;
 use crate::push::protocol::{UpdateAnswer, UpdateRequest};
-use crate::reconcile::Outcome;
-use crate::state::History;
-use crate::state::StoredKey::Known;
 use crate::update::Updater;
 use crate::update::process::is_supervised;
+use renew_base::problem::{Cause, Problem};
+use renew_core::events::{self, Event};
+use renew_core::state::History;
+use renew_core::state::StoredKey::Known;
+use renew_reconcile::Outcome;
 
 const BODY_BYTES_MAX: u64 = 1024;
 

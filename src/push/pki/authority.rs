@@ -15,9 +15,9 @@ use rustls::sign::CertifiedKey;
 
 use super::encoding::{CertificateBytes, FLEET_ID_CHARS, RevocationList, from_pem, pem};
 use super::trust::{FleetRole, since_epoch};
-use crate::problem::{Cause, Problem};
-use crate::sys::net::crypto;
-use crate::sys::sha256::sha256;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::crypto;
+use renew_base::sys::sha256::sha256;
 
 const HOST_LIFE: TimeDelta = TimeDelta::days(90);
 const OPERATOR_LIFE: TimeDelta = TimeDelta::days(365);

@@ -20,8 +20,8 @@ use sha2::{Digest, Sha256};
 
 use super::encoding::{fleet_id, public_key};
 use super::trust::{CertificateFlaw, FleetRole, FleetTrust};
-use crate::problem::{Cause, Problem};
-use crate::sys::net::crypto;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::crypto;
 
 /// The server name by which a client asks for the key of the pending invitation (RFC 6761).
 const ENROL_NAME: &str = "enrol.renew.invalid";

@@ -11,16 +11,16 @@ use serde::Deserialize;
 use super::fleet::{Fleet, LastPush, now};
 use super::link::HostAnswer;
 use super::upkeep::{FleetMember, for_each_host, log_unsaved};
-use crate::git::push::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
-use crate::problem::{Cause, Problem};
 use crate::push::protocol::{BASES_MAX, FollowRequest, PackHeaders, Remedy, RollbackRequest};
-use crate::reconcile::bytes;
-use crate::stacks::source::target::short;
-use crate::sys::disk::temp::TempDir;
-use crate::sys::disk::{spool, trust};
-use crate::sys::sha256::copy_hashing;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::text::sanitize::one_line;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::disk::{spool, trust};
+use renew_base::sys::sha256::copy_hashing;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_base::text::sanitize::one_line;
+use renew_clients::git::push::outgoing::{ALLOW_ATTRIBUTE, LocalRepository, OutgoingCommit};
+use renew_reconcile::bytes;
+use renew_stacks::source::target::short;
 
 /// A host reports the progress of a run at this interval.
 const WAIT_HEADER: &str = "Prefer: wait=3\r\n";
@@ -77,11 +77,7 @@ impl<'a> Shipment<'a> {
 
     /// Ships this machine's newest push again if this is the same signed working tree, since a
     /// signature is new each time. A host that has had a later push would refuse that as a replay.
-    pub(crate) fn reuse_signature(
-        &mut self,
-        fleet: &Fleet,
-        hosts: &[String],
-    ) -> Result<(), Problem> {
+    pub fn reuse_signature(&mut self, fleet: &Fleet, hosts: &[String]) -> Result<(), Problem> {
         let pushes = fleet.roster.hosts.values().filter_map(|host| host.last_push.as_ref());
         let Some(last) = pushes.max_by_key(|push| push.at) else { return Ok(()) };
         let has_later = |host: FleetMember<'_>| {

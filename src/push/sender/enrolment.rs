@@ -9,7 +9,6 @@ use super::fleet::{
     AUTHORITY_CERTIFICATE, Fleet, FleetDir, FleetHost, OPERATOR_CERTIFICATE, OPERATOR_KEY, ROSTER,
 };
 use super::link::{HostAddress, HostLink};
-use crate::problem::{Cause, Problem};
 use crate::push::host::keys::{HostMembership, MEMBERSHIP_FILE};
 use crate::push::invitation::InvitationCode;
 use crate::push::pki::authority::{Applicant, PrivateKey};
@@ -17,6 +16,7 @@ use crate::push::pki::encoding::{CertificateBytes, Validity, certificate_pem, pu
 use crate::push::pki::tls::{ENROL_AGAIN, ExpectedHost};
 use crate::push::pki::trust::FleetRole;
 use crate::push::protocol::{CertificateUpdate, EnrolRequest};
+use renew_base::problem::{Cause, Problem};
 
 /// A host that is to join a fleet. Each way of joining returns its entry in the roster.
 pub struct NewHost<'a> {

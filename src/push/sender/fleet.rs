@@ -12,21 +12,21 @@ use chrono::{DateTime, TimeDelta, Utc};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 
-use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::{Applicant, FleetAuthority, PrivateKey, random};
 use crate::push::pki::encoding::{
     CertificateBytes, RevocationList, Validity, certificate_pem, from_pem, public_key,
     revocations_pem,
 };
 use crate::push::pki::trust::{FleetRole, FleetTrust, build_date, name_in};
-use crate::sys;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::lock::Lock;
-use crate::sys::disk::{fs, trust};
-use crate::sys::exec::Cancel;
-use crate::sys::threads::mutex::locked;
-use crate::sys::time::clock::{Clock, SystemClock};
-use crate::text::suggest::nearest;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::disk::{fs, trust};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::threads::mutex::locked;
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_base::text::suggest::nearest;
 
 /// The certificate of the authority. A folder is a fleet once it has this file.
 pub const AUTHORITY_CERTIFICATE: &str = "ca.crt";

@@ -16,11 +16,11 @@ use serde_json::Value;
 
 use super::fleet::{Fleet, now};
 use crate::control::connection::Connection;
-use crate::problem::{Cause, Problem};
 use crate::push::pki::encoding::CertificateBytes;
 use crate::push::pki::tls::{self, ENROL_AGAIN, ExpectedHost};
 use crate::push::protocol::DEFAULT_PORT;
-use crate::sys::net::dns::{BoundedResolver, NameResolver};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::dns::{BoundedResolver, NameResolver};
 
 /// Time for the name, and for each address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,10 +8,10 @@ use super::delivery::{DeliveryEnd, Errand, HostDelivery};
 use super::fleet::Fleet;
 use super::self_update::{self, UpdateEnd};
 use super::upkeep::{FleetMember, RosterGap, for_each_host};
-use crate::decide::plan::Reason;
-use crate::problem::Cause;
-use crate::reconcile::Outcome;
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::Cause;
+use renew_base::sys::threads::mutex::locked;
+use renew_core::decide::plan::Reason;
+use renew_reconcile::Outcome;
 
 /// An errand for several hosts.
 pub struct Rollout<'a> {
@@ -44,7 +44,7 @@ pub enum HostChoice<'a> {
 
 impl HostChoice<'_> {
     /// Returns true if this result only shows that the host is not among the chosen ones.
-    pub(crate) fn passes_over(self, result: &HostResult) -> bool {
+    pub fn passes_over(self, result: &HostResult) -> bool {
         let (HostChoice::All(gap), Some(DeliveryEnd::Untouched(problem))) = (self, &result.end)
         else {
             return false;
@@ -182,7 +182,7 @@ fn next_batch(mut signals: impl Iterator<Item = Signal>, batch: usize) -> usize 
 }
 
 /// The number of hosts that a push with these `plans` has reached when the one at `index` has its turn.
-pub(crate) fn n_reached(plans: &[HostResult], batch: usize, index: usize) -> usize {
+pub fn n_reached(plans: &[HostResult], batch: usize, index: usize) -> usize {
     let mut reached = 0;
     while reached <= index {
         reached += next_batch(plans.iter().take(reached).map(foreseen_signal), batch);

@@ -6,9 +6,9 @@ use semver::Version;
 use serde::Deserialize;
 
 use super::upkeep::FleetMember;
-use crate::problem::{Cause, Problem};
 use crate::push::protocol::{HostHealth, UpdateAnswer, UpdateRequest};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 /// An hour for a build, an hour for the trial, and some slack.

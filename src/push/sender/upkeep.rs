@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 
 use super::fleet::{Fleet, now};
 use super::link::{HostAnswer, HostLink};
-use crate::problem::{Cause, Problem};
 use crate::push::pki::authority::Applicant;
 use crate::push::pki::encoding::{Validity, certificate_pem, public_key};
 use crate::push::pki::trust::{FleetRole, is_name};
 use crate::push::protocol::{CertificateUpdate, HostHealth, Remedy, no_route};
-use crate::sys::net::http::escape;
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::http::escape;
+use renew_base::sys::threads::mutex::locked;
 
 /// The time that a host gets for a question about its state, and for a remedy.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -133,17 +133,17 @@ impl FleetMember<'_> {
     }
 
     /// Asks for the host's status.
-    pub(crate) fn status(self) -> Result<Value, Problem> {
+    pub fn status(self) -> Result<Value, Problem> {
         self.ask("/v1/status")
     }
 
     /// Asks for the explanation of a service.
-    pub(crate) fn why(self, service: &str) -> Result<Value, Problem> {
+    pub fn why(self, service: &str) -> Result<Value, Problem> {
         self.ask(&format!("/v1/why/{}", escape(service)))
     }
 
     /// Sends a remedy. Each line of `headers` has its line end.
-    pub(crate) fn send_remedy(self, remedy: &Remedy, headers: &str) -> Result<HostAnswer, Problem> {
+    pub fn send_remedy(self, remedy: &Remedy, headers: &str) -> Result<HostAnswer, Problem> {
         let tagged = json!(remedy);
         let (verb, body) = tagged.as_object().into_iter().flatten().next().unzip();
         let path = format!("/v1/{}", verb.map_or("", String::as_str));
@@ -186,7 +186,7 @@ pub struct RosterGap {
 
 /// Exchanges the revocation list with every host that can be reached, so that whatever one of them
 /// knows counts from now on.
-pub(crate) fn gather(fleet: &Fleet) -> RosterGap {
+pub fn gather(fleet: &Fleet) -> RosterGap {
     let names: Vec<String> = fleet.roster.hosts.keys().cloned().collect();
     let known = for_each_host(fleet, &names, |host| {
         let mut link = host.connect().ok()?;
@@ -216,7 +216,7 @@ pub(crate) fn gather(fleet: &Fleet) -> RosterGap {
 
 /// Gives a host of the fleet `before` a removal the lists from `after` it. The removed host gets them
 /// too, so that it warns even an operator who reaches no other.
-pub(crate) fn tell(before: FleetMember<'_>, after: &Fleet) -> Result<(), Problem> {
+pub fn tell(before: FleetMember<'_>, after: &Fleet) -> Result<(), Problem> {
     let mut link = before.connect()?;
     link.limit_silence(QUESTION_TIMEOUT);
     link.post_json("/v1/certificate", "", &news(after))?.success::<CertificateUpdate>().map(drop)

@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::compose_up::{check_result, up};
 use super::from_worktree::scope;
 use super::work::StackWork;
-use crate::decide::plan::Action;
-use crate::decide::waves::Condition;
-use crate::docker::compose::Existing;
-use crate::docker::engine::{Container, Outgoing, State};
-use crate::docker::temporary_name::is_temporary;
-use crate::maps::IntoMap;
-use crate::problem::foreign::hints::{VANISHED, diagnose};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::handover_sequence::rounds;
-use crate::reconcile::verify::Verdict;
+use crate::preflight::handover_sequence::rounds;
+use crate::verify::Verdict;
+use renew_base::maps::IntoMap;
+use renew_base::problem::foreign::hints::{VANISHED, diagnose};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_clients::docker::compose::Existing;
+use renew_clients::docker::engine::{Container, Outgoing, State};
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::decide::plan::Action;
+use renew_core::decide::waves::Condition;
 
 /// Compose services that must be created by the same `up`.
 type Unit<'n> = Vec<&'n str>;

@@ -9,17 +9,17 @@
 use serde_json::{Value, json};
 
 use super::work::{Apply, StackWork};
-use crate::decide::plan::{Action, Danger, Desired, DesiredStack, changed_topology};
-use crate::decide::waves::waves;
-use crate::docker::engine::NetworkInspected;
-use crate::problem::Problem;
-use crate::reconcile::preflight::Preflight;
-use crate::reconcile::preflight::changed_networks::{
+use crate::preflight::Preflight;
+use crate::preflight::changed_networks::{
     ChangedNetwork, Leaving, Recreation, blocked_by_fixed_address, examine, find_changed, is_in,
     leaving_containers,
 };
-use crate::stacks::stack::Stack;
-use crate::state::Record;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::NetworkInspected;
+use renew_core::decide::plan::{Action, Danger, Desired, DesiredStack, changed_topology};
+use renew_core::decide::waves::waves;
+use renew_core::state::Record;
+use renew_stacks::stack::Stack;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum ChangeKind {

@@ -14,19 +14,19 @@ use chrono::{DateTime, Utc};
 use super::launch::{kept_hooks, open_view};
 use super::work::{Apply, StackWork};
 use super::{from_worktree, leftovers, networks, outgoing};
-use crate::config::value::choice::OnFailure;
-use crate::decide::plan::{Action, Lifetime, Parent, Reason, Shared, Step};
-use crate::docker::compose::{Existing, Launch, Scope, Up};
-use crate::docker::engine::{Container, State, ViewRules, signal_times};
-use crate::docker::temporary_name::{is_temporary, temporary_name};
-use crate::problem::foreign::compose::error_summary;
-use crate::problem::foreign::engine::taken_name;
-use crate::problem::foreign::hints::diagnose;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::handover_sequence::InnerHandover;
-use crate::reconcile::preflight::{Claim, claimed};
-use crate::secrets;
-use crate::sys::exec::Done;
+use crate::preflight::handover_sequence::InnerHandover;
+use crate::preflight::{Claim, claimed};
+use renew_base::problem::foreign::compose::error_summary;
+use renew_base::problem::foreign::engine::taken_name;
+use renew_base::problem::foreign::hints::diagnose;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_base::sys::exec::Done;
+use renew_clients::docker::compose::{Existing, Launch, Scope, Up};
+use renew_clients::docker::engine::{Container, State, ViewRules, signal_times};
+use renew_clients::docker::temporary_name::{is_temporary, temporary_name};
+use renew_core::config::value::choice::OnFailure;
+use renew_core::decide::plan::{Action, Lifetime, Parent, Reason, Shared, Step};
 
 /// The pauses before each retry of a compose that was disturbed.
 const RETRY_PAUSES: [Duration; 5] = [

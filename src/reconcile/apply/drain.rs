@@ -10,10 +10,10 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::work::Apply;
-use crate::config::Drain;
-use crate::config::value::duration::show;
-use crate::docker::engine::{Container, ExecId, Inspected, exec_exit_code, start_exec};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, ExecId, Inspected, exec_exit_code, start_exec};
+use renew_core::config::Drain;
+use renew_core::config::value::duration::show;
 
 /// If this many health checks pass after `drain_command`, the command is taken not to affect them,
 /// and the wait for a failing check ends.

@@ -3,10 +3,10 @@
 //! connected to another stack by hand would lose that stack with each update.
 
 use super::work::StackWork;
-use crate::docker::engine::{EngineError, State, connect};
-use crate::problem::Problem;
-use crate::reconcile::observe::extra_networks::{Fate, is_for};
-use crate::state::record::extra_network::{ExtraNetwork, Heir};
+use crate::observe::extra_networks::{Fate, is_for};
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{EngineError, State, connect};
+use renew_core::state::record::extra_network::{ExtraNetwork, Heir};
 
 /// Lists the networks that new containers of these compose services are to get. An entry whose heir
 /// is not the `Successor` is only kept for a rollback.

@@ -28,24 +28,24 @@ use serde_json::Value;
 
 use super::work::{Apply, StackWork, Tree};
 use super::{changed_networks, extra_networks};
-use crate::clients::Clients;
-use crate::docker::compose::{DependencyScales, Existing, Scope, Up};
-use crate::docker::engine::State;
-use crate::git;
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::images::local_image::{is_here, local_id};
-use crate::reconcile::preflight::is_own;
-use crate::stacks::model::complete::complete;
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::model::storage::private_paths::refuse_private;
-use crate::stacks::model::{Model, variables};
-use crate::stacks::resolve::spec::{DEADLINE, env_files};
-use crate::stacks::stack::Stack;
-use crate::state::Resolved;
-use crate::state::ServiceRecord;
-use crate::sys::disk::fs::{Stamp, read_own, real};
-use crate::sys::exec::Done;
+use crate::observe::images::local_image::{is_here, local_id};
+use crate::preflight::is_own;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::{Stamp, read_own, real};
+use renew_base::sys::exec::Done;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::{DependencyScales, Existing, Scope, Up};
+use renew_clients::docker::engine::State;
+use renew_clients::git;
+use renew_core::state::Resolved;
+use renew_core::state::ServiceRecord;
+use renew_stacks::model::complete::complete;
+use renew_stacks::model::storage::mounts::writable;
+use renew_stacks::model::storage::private_paths::refuse_private;
+use renew_stacks::model::{Model, variables};
+use renew_stacks::resolve::spec::{DEADLINE, env_files};
+use renew_stacks::stack::Stack;
 
 /// Chooses the files from which compose creates the named services: those of the working tree if
 /// they match the plan, else a file with the planned model.
@@ -156,7 +156,7 @@ fn write_model(work: &StackWork<'_>, model: &Value) -> Result<Scope, Problem> {
     let (text, variables) = variables::as_compose_file(model);
     let same = read_own(&path).is_ok_and(|before| before == text.as_bytes());
     if !same {
-        crate::sys::disk::fs::replace(&path, text.as_bytes()).map_err(|cause| {
+        renew_base::sys::disk::fs::replace(&path, text.as_bytes()).map_err(|cause| {
             Problem::setup(
                 Cause::StateWrite,
                 format!("cannot write {}: {cause}", path.display()),
@@ -406,7 +406,7 @@ fn start_created(work: &StackWork<'_>, up: &Up<'_>, created: Done) -> Result<Don
 mod tests {
     use serde_json::json;
 
-    use crate::stacks::model::Model;
+    use renew_stacks::model::Model;
 
     #[test]
     fn transitive_dependencies_are_found() {

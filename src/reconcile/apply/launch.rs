@@ -13,24 +13,24 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::plan::{ContainerFact, Definition, ServiceKey};
-use crate::docker::compose::{Launch, Scope};
-use crate::docker::engine::{
+use crate::observe::Observation;
+use crate::verify::{POLL_INTERVAL, Verdict};
+use renew_base::maps::IntoMap;
+use renew_base::problem::foreign::compose::error_summary;
+use renew_base::problem::foreign::hints::{VANISHED, diagnose};
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::{Launch, Scope};
+use renew_clients::docker::engine::{
     Aliases, Container, ContainerId, EngineView, Inspected, NewHook, State, ViewRules,
 };
-use crate::maps::IntoMap;
-use crate::problem::foreign::compose::error_summary;
-use crate::problem::foreign::hints::{VANISHED, diagnose};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict};
-use crate::secrets;
-use crate::stacks::model::{hooks, variables};
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::StateDir;
-use crate::wait::{Halt, Resumable};
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::config::Service;
+use renew_core::decide::plan::{ContainerFact, Definition, ServiceKey};
+use renew_core::state::StateDir;
+use renew_stacks::model::{hooks, variables};
+use renew_stacks::stack::{Stacks, declared};
 
 pub(super) use pre_start::{clear_hooks, kept_hooks};
 

@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, Engine, EngineError, State};
-use crate::docker::temporary_name::real_name;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Engine, EngineError, State};
+use renew_clients::docker::temporary_name::real_name;
 
 /// The longest wait for containers that the engine is creating or removing.
 const WAIT_MAX: Duration = Duration::from_secs(30);

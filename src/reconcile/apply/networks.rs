@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 
 use super::work::{Apply, StackWork};
-use crate::clients::Clients;
-use crate::decide::plan::Action;
-use crate::docker::engine::NetworkInspected;
-use crate::problem::Problem;
-use crate::problem::foreign::engine::is_network_gone;
-use crate::reconcile::preflight::{belongs_to, is_own};
-use crate::stacks::stack::Stack;
+use crate::preflight::{belongs_to, is_own};
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::is_network_gone;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::NetworkInspected;
+use renew_core::decide::plan::Action;
+use renew_stacks::stack::Stack;
 
 /// Lists the old networks of a stack whose key in the compose file has another `name` by now. They
 /// are hidden from compose, because compose 5 would remove them in the first `up`, while the

@@ -12,13 +12,13 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::work::StackWork;
-use crate::decide::plan::Action;
-use crate::docker::engine::{Container, ContainerId, Engine, EngineError, RestartPolicy};
-use crate::problem::Problem;
-use crate::stacks::model::restart_policy;
-use crate::state::StateDir;
-use crate::state::containers::stopped_orphans;
-use crate::state::containers::stopped_orphans::Stage;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, ContainerId, Engine, EngineError, RestartPolicy};
+use renew_core::decide::plan::Action;
+use renew_core::state::StateDir;
+use renew_core::state::containers::stopped_orphans;
+use renew_core::state::containers::stopped_orphans::Stage;
+use renew_stacks::model::restart_policy;
 
 /// Stops a container of a `project` for good, and keeps it.
 pub(super) fn stop(

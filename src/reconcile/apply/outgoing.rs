@@ -14,12 +14,12 @@ use std::collections::BTreeSet;
 
 use super::remove;
 use super::work::{Apply, StackWork};
-use crate::clients::Clients;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId, Outgoing, State, usual_name};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::report::{Order, STEP_LOG};
+use crate::observe::Observation;
+use crate::report::{Order, STEP_LOG};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Outgoing, State, usual_name};
+use renew_core::decide::plan::{Action, ServiceKey, Step};
 
 /// Prepares for the new containers of an action: renames the present ones, unless outgoing
 /// containers of an earlier try still serve. If the action stops first, removes such outgoing

@@ -15,16 +15,16 @@ use super::drain::Draining;
 use super::remove::stop_and_remove;
 use super::restart::watching;
 use super::work::{StackWork, subject};
-use crate::clients::tracker::Doing;
-use crate::decide::answers;
-use crate::decide::plan::{Changes, Lifetime, Sequence};
-use crate::docker::engine::{Container, EngineError, Outgoing, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::outgoing::is_outgoing;
-use crate::reconcile::preflight::quorum_gate::OwnUrl;
-use crate::reconcile::report::{Order, STEP_LOG};
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
-use crate::wait::{Halt, Resumable};
+use crate::observe::outgoing::is_outgoing;
+use crate::preflight::quorum_gate::OwnUrl;
+use crate::report::{Order, STEP_LOG};
+use crate::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{Container, EngineError, Outgoing, State};
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::answers;
+use renew_core::decide::plan::{Changes, Lifetime, Sequence};
 
 /// The old and the new containers of one compose service, side by side.
 pub(super) struct Overlap {

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use super::orphans;
 use super::work::Apply;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, Reason, Sequence, Step};
-use crate::docker::engine::{Container, ContainerId, Engine, EngineError};
-use crate::problem::Problem;
-use crate::reconcile::preflight::claimed;
-use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::stacks::stack::declared;
+use crate::preflight::claimed;
+use crate::report::STEP_LOG;
+use crate::verify::{Verdict, Verdicts};
+use renew_base::problem::Problem;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{Container, ContainerId, Engine, EngineError};
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::{Action, Reason, Sequence, Step};
+use renew_stacks::stack::declared;
 
 /// Removes the containers of the actions. A refusal by the engine becomes a bad verdict.
 pub(super) fn remove_all(apply: &Apply<'_>, actions: &[&Action], verdicts: &mut Verdicts) {

@@ -16,14 +16,14 @@ use super::launch::{Launched, open_view};
 use super::restart::watching;
 use super::work::{StackWork, subject};
 use super::{from_worktree, remove, start};
-use crate::config::value::choice::UpdateOrder;
-use crate::decide::plan::{Action, Reason, Shared, Step};
-use crate::docker::compose::{Existing, Scope};
-use crate::docker::engine::{Container, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::verify::{Verdict, Watch};
-use crate::wait::Resumable;
+use crate::observe::Observation;
+use crate::verify::{Verdict, Watch};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::compose::{Existing, Scope};
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::wait::Resumable;
+use renew_core::config::value::choice::UpdateOrder;
+use renew_core::decide::plan::{Action, Reason, Shared, Step};
 
 /// The number of a replica, which a recreate keeps.
 type Number = Option<u32>;

@@ -9,12 +9,12 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::launch::Launcher;
-use crate::clients::Clients;
-use crate::docker::compose::Launch;
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::verify::Watch;
-use crate::wait::Resumable;
+use crate::verify::Watch;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::Launch;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::wait::Resumable;
 
 /// Takes one `poll` of a watch, and then cuts restart delays short. A crashed container is started
 /// at once if its neighbours are ready or its time has run out, because the cause of its crashes

@@ -7,16 +7,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::preflight::Blocked;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::{
     Action, DesiredService, Lifetime, Parent, ServiceKey, Shared, Step, Tie,
 };
-use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::docker::engine::{Container, State};
-use crate::problem::foreign::engine::StatusText;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Blocked;
-use crate::stacks::model::Model;
+use renew_core::decide::waves::{Condition, Dependencies, reachable};
+use renew_stacks::model::Model;
 
 /// Returns the dependencies within a stack. A dependent is created together with the parent whose
 /// namespace or volumes it shares: compose knows their order, and the outage is shortest. The

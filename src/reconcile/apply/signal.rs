@@ -2,11 +2,11 @@
 //! For example, nginx reloads `nginx.conf` on `SIGHUP` and needs no new container. Stops nothing.
 
 use super::work::StackWork;
-use crate::decide::plan::{Action, FilesAction};
-use crate::docker::engine::{ContainerId, Inspected};
-use crate::problem::Problem;
-use crate::sys::container;
-use crate::sys::process::signal;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_base::sys::process::signal;
+use renew_clients::docker::engine::{ContainerId, Inspected};
+use renew_core::decide::plan::{Action, FilesAction};
 
 /// Sends the signal of `files_action` to the containers. Verification checks that they survive it.
 ///

@@ -11,14 +11,14 @@ use std::time::Duration;
 use super::from_worktree;
 use super::wave::{StartedWave, Wave};
 use super::work::{Apply, StackWork};
-use crate::decide::plan::{Action, Lifetime, Reason, Sequence, StopTool};
-use crate::decide::waves::{reachable, waves};
-use crate::docker::compose::Scope;
-use crate::problem::Cause;
-use crate::reconcile::observe::condition::suspended_by;
-use crate::reconcile::verify::ports::Version;
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::wait::{LockWait, Resumable};
+use crate::observe::condition::suspended_by;
+use crate::verify::ports::Version;
+use crate::verify::{Verdict, Verdicts};
+use renew_base::problem::Cause;
+use renew_clients::docker::compose::Scope;
+use renew_clients::wait::{LockWait, Resumable};
+use renew_core::decide::plan::{Action, Lifetime, Reason, Sequence, StopTool};
+use renew_core::decide::waves::{reachable, waves};
 
 /// The progress of an apply through one stack.
 #[derive(Default)]

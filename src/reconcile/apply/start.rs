@@ -6,13 +6,13 @@ use super::batch::containers_of;
 use super::extra_networks;
 use super::launch::{Launched, Version};
 use super::work::StackWork;
-use crate::decide::needs::Edge;
-use crate::decide::plan::Action;
-use crate::docker::compose::Launch;
-use crate::docker::engine::{Container, ContainerId, Outgoing, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::hooks::{is_disturbed_by, still_running};
-use crate::wait::Resumable;
+use crate::observe::hooks::{is_disturbed_by, still_running};
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::Launch;
+use renew_clients::docker::engine::{Container, ContainerId, Outgoing, State};
+use renew_clients::wait::Resumable;
+use renew_core::decide::needs::Edge;
+use renew_core::decide::plan::Action;
 
 /// Starts or restarts the containers that an action names.
 ///

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::remove::stop_and_remove;
-use crate::clients::Clients;
-use crate::config::value::duration::show;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, State, create_stand_in, is_stand_in};
-use crate::docker::temporary_name::{real_name, temporary_name};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::condition::KILLED;
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::stacks::model::{STOP_GRACE, stop_grace};
-use crate::state::Record;
+use crate::observe::condition::KILLED;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, State, create_stand_in, is_stand_in};
+use renew_clients::docker::temporary_name::{real_name, temporary_name};
+use renew_core::config::value::duration::show;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::Record;
+use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::model::{STOP_GRACE, stop_grace};
 
 /// The least time that an owner gets to stop if its own version does not change. Nobody has chosen
 /// its `stop_grace_period` with such a stop in mind.

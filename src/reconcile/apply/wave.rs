@@ -31,21 +31,21 @@ use super::overlap::Overlap;
 use super::replicas::OneByOne;
 use super::work::{Apply, StackWork, subject};
 use super::{compose_up, networks, orphans, outgoing, remove, restart, signal, start};
-use crate::clients::tracker::Doing;
-use crate::config::value::choice::OnFailure;
-use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, Reason, Sequence, Step};
-use crate::decide::waves::Condition;
-use crate::docker::compose::Existing;
-use crate::docker::engine::Container;
-use crate::maps::IntoMap;
-use crate::problem::{Blame, Problem, Trouble};
-use crate::reconcile::observe::hooks;
-use crate::reconcile::preflight::Preflight;
-use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
-use crate::stacks::model::network::addresses::fixes_an_address;
-use crate::wait::{Halt, Resumable};
+use crate::observe::hooks;
+use crate::preflight::Preflight;
+use crate::report::STEP_LOG;
+use crate::verify::{POLL_INTERVAL, Verdict, Watch, poll_again};
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Blame, Problem, Trouble};
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::compose::Existing;
+use renew_clients::docker::engine::Container;
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::config::value::choice::OnFailure;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::{Action, Reason, Sequence, Step};
+use renew_core::decide::waves::Condition;
+use renew_stacks::model::network::addresses::fixes_an_address;
 
 /// The compose services of one wave with their actions. A member without an action is only
 /// verified.

@@ -6,15 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::clients::Clients;
-use crate::config::{Heal, Mode, Service};
-use crate::docker::engine::{Container, Inspected, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::condition::{suspended_by, was_stopped_on_purpose};
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::reconcile::observe::stops::Stops;
-use crate::reconcile::preflight::vanished;
-use crate::state::{Record, StateDir, pause};
+use crate::observe::condition::{suspended_by, was_stopped_on_purpose};
+use crate::observe::orphans::is_stopped_orphan;
+use crate::observe::stops::Stops;
+use crate::preflight::vanished;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, State};
+use renew_core::config::{Heal, Mode, Service};
+use renew_core::state::{Record, StateDir, pause};
 
 /// Starts the stopped containers whose ids occur in the text of the record, which works even if the
 /// record cannot be parsed.

@@ -7,25 +7,25 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::launch::Launcher;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::config::value::choice::UpdateOrder;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
-use crate::decide::waves::{Condition, Dependencies};
-use crate::docker::compose::Scope;
-use crate::docker::engine::{Container, State};
-use crate::git::Git;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::handover_sequence::InnerHandover;
-use crate::reconcile::preflight::overlap::Overlaps;
-use crate::reconcile::preflight::quorum_gate::QuorumGate;
-use crate::reconcile::verify::subject::{InitialState, Subject, Watched};
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::stacks::model::{STOP_GRACE, hooks, stop_grace};
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::StateDir;
-use crate::state::record::extra_network::ExtraNetwork;
+use crate::observe::Observation;
+use crate::preflight::handover_sequence::InnerHandover;
+use crate::preflight::overlap::Overlaps;
+use crate::preflight::quorum_gate::QuorumGate;
+use crate::verify::subject::{InitialState, Subject, Watched};
+use crate::verify::{Verdict, Verdicts};
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::Scope;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::git::Git;
+use renew_core::config::Service;
+use renew_core::config::value::choice::UpdateOrder;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Desired, DesiredService, Sequence, ServiceKey, Step, Ties};
+use renew_core::decide::waves::{Condition, Dependencies};
+use renew_core::state::StateDir;
+use renew_core::state::record::extra_network::ExtraNetwork;
+use renew_stacks::model::{STOP_GRACE, hooks, stop_grace};
+use renew_stacks::stack::{Stack, Stacks};
 
 /// Carries out the plan of one service.
 pub struct Apply<'a> {

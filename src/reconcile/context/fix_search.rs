@@ -9,12 +9,12 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::plan::{DesiredService, ServiceKey};
-use crate::sys::exec::SystemExec;
-use crate::sys::threads::stop::Stop;
-use crate::sys::time::clock::SystemClock;
+use renew_base::sys::exec::SystemExec;
+use renew_base::sys::threads::stop::Stop;
+use renew_base::sys::time::clock::SystemClock;
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::{DesiredService, ServiceKey};
 
 /// The time that a cancelled search gets to remove its temporary files.
 const END_MAX: Duration = Duration::from_millis(500);

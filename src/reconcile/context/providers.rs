@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Context;
-use crate::config::Service;
-use crate::config::value::name::normalised_project;
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::stacks::resolve::inputs::included::with_included;
-use crate::stacks::resolve::spec::StackSpec;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::providers::{containers_of, made_by};
-use crate::sys::disk::fs::text_or_empty;
-use crate::text::yaml::Yaml;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::text::yaml::Yaml;
+use renew_core::config::Service;
+use renew_core::config::value::name::normalised_project;
+use renew_stacks::resolve::env_file::BYTES_MAX;
+use renew_stacks::resolve::inputs::included::with_included;
+use renew_stacks::resolve::spec::StackSpec;
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::providers::{containers_of, made_by};
 
 /// A marker in the cached resources of a service, which says that its stacks do not resolve.
 const UNRESOLVED: &str = "unresolved";

@@ -10,7 +10,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::config::Service;
+use renew_core::config::Service;
 
 /// The most runs for repairs that one service can give another in a pass. A repair is needed when a
 /// run replaces a container whose namespaces the other service shares. Two services that share each

@@ -10,14 +10,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Context;
-use crate::config::Service;
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::renamed_projects::renamed;
-use crate::state::containers::left_running;
-use crate::state::{ServiceLock, StateDir, known_services};
-use crate::sys::env;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::env;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Action, Reason, ServiceKey, Step};
+use renew_core::state::containers::left_running;
+use renew_core::state::{ServiceLock, StateDir, known_services};
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::renamed_projects::renamed;
 
 /// Compose service names by project.
 pub type NamesByProject = BTreeMap<String, BTreeSet<String>>;

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::handover::{HandOver, Side};
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::{Blocked, Claim, claims_of, keeps, needed};
-use crate::stacks::model::storage::data::{Data, is_anonymous};
-use crate::stacks::stack::{Stack, declared};
-use crate::state::record::succession::Successor;
+use crate::preflight::{Blocked, Claim, claims_of, keeps, needed};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, ContainerId, State};
+use renew_core::decide::handover::{HandOver, Side};
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_core::state::record::succession::Successor;
+use renew_stacks::model::storage::data::{Data, is_anonymous};
+use renew_stacks::stack::{Stack, declared};
 
 /// The predicted run of a service in this pass.
 #[derive(Default)]
@@ -153,7 +153,7 @@ impl Exchange {
     }
 
     /// Returns the compose services that take a claim from `own_service`.
-    pub(crate) fn successors(&self, own_service: &str) -> Vec<Successor> {
+    pub fn successors(&self, own_service: &str) -> Vec<Successor> {
         let given =
             self.agreed_handovers().filter(|handover| handover.giver.service == own_service);
         let mut all: Vec<Successor> = given
@@ -283,7 +283,7 @@ pub fn is_named(text: &str, claim: &Claim) -> bool {
 #[cfg(test)]
 mod tests {
     use super::{Claim, is_named};
-    use crate::sys::net::ports::{Port, Protocol};
+    use renew_base::sys::net::ports::{Port, Protocol};
 
     #[test]
     fn claims_are_found_in_files_that_do_not_resolve() {

@@ -13,16 +13,16 @@ use std::sync::Arc;
 use super::exchange::{
     Exchange, OwnedContainer, PredictedRun, Transfer, UnresolvedTaker, is_named, wanted,
 };
-use crate::config::Service;
-use crate::config::value::choice::Mode;
-use crate::decide::handover::{HandOver, Side, agree};
-use crate::docker::engine::{Container, ContainerId};
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::context::{Context, DeclaredStacks};
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::reconcile::preflight::{Blocked, Claim, claims_of};
-use crate::stacks::stack::{Stack, Stacks};
+use crate::context::{Context, DeclaredStacks};
+use crate::observe::orphans::is_stopped_orphan;
+use crate::preflight::{Blocked, Claim, claims_of};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, ContainerId};
+use renew_core::config::Service;
+use renew_core::config::value::choice::Mode;
+use renew_core::decide::handover::{HandOver, Side, agree};
+use renew_stacks::stack::{Stack, Stacks};
 
 /// Returns the handovers between one service and the others.
 ///

@@ -7,21 +7,21 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{ContainerId, HealthStatus, Inspected, State};
-use crate::problem::Problem;
-use crate::stacks::stack::own;
-use crate::state::repository::commits;
-use crate::state::self_update::backup::StateBackup;
-use crate::state::self_update::helper::{HelperRequest, SkippedDelays};
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::state::{Quarantine, Record, StateDir};
-use crate::sys::container;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, HealthStatus, Inspected, State};
+use renew_core::config::Config;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::repository::commits;
+use renew_core::state::self_update::backup::StateBackup;
+use renew_core::state::self_update::helper::{HelperRequest, SkippedDelays};
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_core::state::{Quarantine, Record, StateDir};
+use renew_stacks::stack::own;
 
 /// The work of the helper in which this process runs.
-pub(crate) struct HelperTask<'a> {
+pub struct HelperTask<'a> {
     clients: &'a Clients<'a>,
     config: &'a Config,
     service: &'a str,
@@ -32,7 +32,7 @@ pub(crate) struct HelperTask<'a> {
 
 /// A change in any of these calls for another run.
 #[derive(PartialEq)]
-pub(crate) struct RunTriggers {
+pub struct RunTriggers {
     containers: Vec<(ContainerId, State, u64, Option<HealthStatus>)>,
     record_written_at: Option<DateTime<Utc>>,
     head: Option<(String, String)>,

@@ -10,27 +10,27 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use crate::config::Service;
-use crate::docker::compose::Scope;
-use crate::docker::dockerfile::Dockerfile;
-use crate::docker::own_container::require_sight;
-use crate::problem::{Cause, Problem};
-use crate::secrets;
-use crate::stacks::model::build::{
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_clients::docker::compose::Scope;
+use renew_clients::docker::dockerfile::Dockerfile;
+use renew_clients::docker::own_container::require_sight;
+use renew_core::config::Service;
+use renew_stacks::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
 };
-use crate::stacks::model::dollars::escaped;
-use crate::stacks::model::{referred, variables};
-use crate::stacks::resolve::export::selection::FILE_BYTES_MAX;
-use crate::stacks::resolve::inputs::mounted::in_tree;
-use crate::stacks::resolve::recipe::in_commit;
-use crate::stacks::resolve::{Resolver, clean_copy};
-use crate::stacks::stack::builds::Source;
+use renew_stacks::model::dollars::escaped;
+use renew_stacks::model::{referred, variables};
+use renew_stacks::resolve::export::selection::FILE_BYTES_MAX;
+use renew_stacks::resolve::inputs::mounted::in_tree;
+use renew_stacks::resolve::recipe::in_commit;
+use renew_stacks::resolve::{Resolver, clean_copy};
+use renew_stacks::stack::builds::Source;
 
-use crate::stacks::stack::secrets::of_stack;
-use crate::sys::container::Access;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{real, text_or_empty};
+use renew_base::sys::container::Access;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_stacks::stack::secrets::of_stack;
 
 /// The private name of each base image that renew has built, by its name in the recipe.
 pub type OwnBases = BTreeMap<String, String>;

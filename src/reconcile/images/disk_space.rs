@@ -10,10 +10,10 @@ use std::path::Path;
 use super::UnavailableImages;
 use super::pull_job::{PullJob, PullJobs};
 use super::sizes::Sizes;
-use crate::docker::engine::Info;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-pub use crate::text::size::bytes;
+use crate::context::Context;
+use renew_base::problem::{Cause, Problem};
+pub use renew_base::text::size::bytes;
+use renew_clients::docker::engine::Info;
 
 /// An upper bound for the size of an image. With this much to spare the registry is not asked for
 /// the size, because docker.io counts every such request as a pull.
@@ -75,7 +75,7 @@ pub(super) fn check_room(cx: &Context<'_>, job: &PullJob, size: Expected) -> Res
         return Ok(());
     }
     let Some(root) = clients.info().map(Info::image_folder) else { return Ok(()) };
-    let Ok(free) = crate::sys::disk::fs::free_bytes(&root) else { return Ok(()) };
+    let Ok(free) = renew_base::sys::disk::fs::free_bytes(&root) else { return Ok(()) };
     let refused = refused_size(free, floor, || size.bytes(), || Sizes::of(cx, job)?.missing());
     let Some(pull) = refused else { return Ok(()) };
     log::debug!("{image} is not pulled: {} has {} free", root.display(), bytes(free));
@@ -89,7 +89,7 @@ pub(super) fn check_room(cx: &Context<'_>, job: &PullJob, size: Expected) -> Res
 pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> {
     let floor = cx.config.disk_floor_bytes;
     let Some(root) = cx.clients.info().map(Info::image_folder) else { return Ok(()) };
-    if !crate::sys::disk::fs::free_bytes(&root).is_ok_and(|free| free < floor) {
+    if !renew_base::sys::disk::fs::free_bytes(&root).is_ok_and(|free| free < floor) {
         return Ok(());
     }
     let message = format!(
@@ -104,7 +104,8 @@ pub(super) fn check_floor(cx: &Context<'_>, image: &str) -> Result<(), Problem> 
 pub(super) fn spare_bytes(cx: &Context<'_>) -> u64 {
     let floor = cx.config.disk_floor_bytes;
     let info = (floor > 0).then(|| cx.clients.info()).flatten();
-    let free = info.and_then(|info| crate::sys::disk::fs::free_bytes(&info.image_folder()).ok());
+    let free =
+        info.and_then(|info| renew_base::sys::disk::fs::free_bytes(&info.image_folder()).ok());
     free.map_or(u64::MAX, |free| free.saturating_sub(floor))
 }
 

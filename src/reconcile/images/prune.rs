@@ -14,15 +14,17 @@ use std::collections::BTreeSet;
 use super::retain::remove_unneeded;
 use super::second_tags::SecondTags;
 use super::{UnavailableImages, images_to_pull};
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::plan::Action;
-use crate::docker::engine::{BUILD_MARKS, Engine, EngineError, Image, ImageId, WAITING_TAGS};
-use crate::docker::reference::{Reference, listed};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::state::{Images, Record};
+use crate::context::Context;
+use crate::observe::Observation;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{
+    BUILD_MARKS, Engine, EngineError, Image, ImageId, WAITING_TAGS,
+};
+use renew_clients::docker::reference::{Reference, listed};
+use renew_core::config::Service;
+use renew_core::decide::plan::Action;
+use renew_core::state::{Images, Record};
 
 /// The ids of the local images before a pull, which shows the ones that the pull added.
 pub struct ImagesBeforePull(Option<BTreeSet<ImageId>>);
@@ -215,8 +217,8 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::{Needed, superseded};
-    use crate::docker::engine::{Image, ImageId};
-    use crate::reconcile::images::record_with_images;
+    use crate::images::record_with_images;
+    use renew_clients::docker::engine::{Image, ImageId};
 
     fn set(words: &str) -> BTreeSet<String> {
         words.split_whitespace().map(str::to_owned).collect()

@@ -16,14 +16,14 @@ use super::disk_space::{Expected, add_disk_details, check_room, expect, spare_by
 use super::pull_job::{Naming, PullJob, PullJobs};
 use super::pull_permits::{PullPermit, count_download};
 use super::tags::tag;
-use crate::clients::Clients;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::docker::engine::{ImageId, ImagePull, PullProgress};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::images::local_image::{is_here, local_id, suits};
-use crate::wait::{Halt, Resumable, WaitReason};
+use crate::context::Context;
+use crate::observe::images::local_image::{is_here, local_id, suits};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{ImageId, ImagePull, PullProgress};
+use renew_clients::wait::{Halt, Resumable, WaitReason};
+use renew_core::decide::answers::Phase;
 
 /// The pulls of one run.
 pub struct Pulls {

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{ImageFact, Policy, Registry};
-use crate::docker::engine::WAITING_TAGS;
-use crate::docker::reference::{Named, Reference, listed};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::images::local_image::parse;
-use crate::sys::sha256::sha256;
+use crate::observe::images::local_image::parse;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::engine::WAITING_TAGS;
+use renew_clients::docker::reference::{Named, Reference, listed};
+use renew_core::decide::plan::{ImageFact, Policy, Registry};
 
 /// The private name of a pulled image that waits to get the tag `reference`. Like the tag, this
 /// name is shared by all services of the host.

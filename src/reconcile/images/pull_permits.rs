@@ -5,7 +5,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::sys::threads::mutex::locked;
+use renew_base::sys::threads::mutex::locked;
 
 /// The most pulls at once. The engine downloads only three layers at a time (dockerd's
 /// `--max-concurrent-downloads`). The limit is higher so that a few hanging pulls block nobody.

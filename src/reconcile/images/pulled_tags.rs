@@ -14,13 +14,13 @@
 
 use super::pull_job::waiting_name;
 use super::tags::{tag, untag};
-use crate::clients::Clients;
-use crate::docker::reference::listed;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::{is_here, local_id};
-use crate::state::{Images, PulledTag, Record, ServiceLock};
+use crate::context::Context;
+use crate::observe::Observation;
+use crate::observe::images::local_image::{is_here, local_id};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::reference::listed;
+use renew_core::state::{Images, PulledTag, Record, ServiceLock};
 
 /// Enters the result of a pull under the private name into the record.
 pub fn note_private_pull(

@@ -7,14 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clients::Clients;
-use crate::decide::plan::{Action, Step};
-use crate::docker::engine::{ContainerId, Engine, EngineError, Image, ImageId};
-use crate::docker::reference::Reference;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::state::Record;
+use crate::context::Context;
+use crate::observe::Observation;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, Engine, EngineError, Image, ImageId};
+use renew_clients::docker::reference::Reference;
+use renew_core::decide::plan::{Action, Step};
+use renew_core::state::Record;
 
 /// The names of retaining containers, by image id.
 pub type Retainers = BTreeMap<String, String>;
@@ -116,7 +116,7 @@ fn superfluous(record: &Record, used: &BTreeSet<&str>) -> Retainers {
 #[cfg(test)]
 mod tests {
     use super::superfluous;
-    use crate::reconcile::images::record_with_images;
+    use crate::images::record_with_images;
 
     #[test]
     fn an_unused_image_of_a_kept_release_is_retained() {

@@ -10,15 +10,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tags::{tag, untag};
-use crate::clients::Clients;
-use crate::config::{Config, Mode, Service};
-use crate::docker::engine::{ImageId, SECOND_TAGS};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::{is_here, parse};
-use crate::reconcile::observe::images::origin::looks_made_here;
-use crate::state::Record;
-use crate::sys::sha256::sha256;
+use crate::observe::Observation;
+use crate::observe::images::local_image::{is_here, parse};
+use crate::observe::images::origin::looks_made_here;
+use renew_base::problem::Problem;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ImageId, SECOND_TAGS};
+use renew_core::config::{Config, Mode, Service};
+use renew_core::state::Record;
 
 /// The second tags of one service.
 pub struct SecondTags<'c> {
@@ -47,7 +47,7 @@ impl<'c> SecondTags<'c> {
     /// Returns true if every image of the current release is known to have its second tag, so that
     /// `update` can be skipped. It looks only at images that a change inspects anyway, and returns
     /// false without looking for a large stack.
-    pub(crate) fn cover_release(&self, record: &Record) -> bool {
+    pub fn cover_release(&self, record: &Record) -> bool {
         const ASKED_MAX: usize = 2;
         let ids: BTreeSet<&str> = record.image_pairs().map(|(_, id)| id).collect();
         let has_tag = |id: &&str| {

@@ -6,12 +6,12 @@
 //! it only once, and the size of the present image can serve as an estimate.
 
 use super::pull_job::PullJob;
-use crate::clients::NEIGHBOURS_MAX;
-use crate::docker::engine::Platform;
-use crate::docker::reference::{Named, Reference};
-use crate::docker::registry::{ImageManifest, RegistryError};
-use crate::reconcile::context::Context;
-use crate::state::images::manifests;
+use crate::context::Context;
+use renew_clients::connections::NEIGHBOURS_MAX;
+use renew_clients::docker::engine::Platform;
+use renew_clients::docker::reference::{Named, Reference};
+use renew_clients::docker::registry::{ImageManifest, RegistryError};
+use renew_core::state::images::manifests;
 
 /// The sizes of one image.
 pub(super) struct Sizes<'a> {

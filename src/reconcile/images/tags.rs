@@ -13,18 +13,18 @@
 use std::collections::BTreeSet;
 
 use super::build::take_build_lock;
-use crate::clients::Clients;
-use crate::config::{Mode, Service};
-use crate::docker::engine::{BUILD_MARKS, EngineError};
-use crate::docker::reference::{Named, Reference, listed};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::builds::names_here;
-use crate::reconcile::observe::images::local_image::{local_id, parse};
-use crate::stacks::stack::builds::Sources;
-use crate::state::{Images, Record};
-use crate::sys::sha256::sha256;
+use crate::context::Context;
+use crate::observe::Observation;
+use crate::observe::images::builds::names_here;
+use crate::observe::images::local_image::{local_id, parse};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{BUILD_MARKS, EngineError};
+use renew_clients::docker::reference::{Named, Reference, listed};
+use renew_core::config::{Mode, Service};
+use renew_core::state::{Images, Record};
+use renew_stacks::stack::builds::Sources;
 
 /// The private name under which a service builds the image of a reference. It is the same for each
 /// build, so that killed builds do not add up.

@@ -10,23 +10,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::decide::plan::{Desired, ServiceKey, is_mismatch_of};
-use crate::git::objects::tree;
-use crate::git::worktree::worktree_hash;
-use crate::git::{Git, Listing, TreeEntry};
-use crate::key_text::KeyText;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::stacks::model::storage::binds::binds_of;
-use crate::stacks::stack::Stacks;
-use crate::state::record::move_over::{MoveOver, VacantPlace};
-use crate::state::{Record, ServiceRecord};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::folders::has_only;
-use crate::sys::disk::fs::{Stamp, read_bounded, real};
-use crate::sys::disk::host_path::is_gone;
-use crate::sys::sha256::sha256;
+use crate::context::Context;
+use crate::observe::Observation;
+use renew_base::key_text::KeyText;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::folders::has_only;
+use renew_base::sys::disk::fs::{Stamp, read_bounded, real};
+use renew_base::sys::disk::host_path::is_gone;
+use renew_base::sys::sha256::sha256;
+use renew_clients::git::objects::tree;
+use renew_clients::git::worktree::worktree_hash;
+use renew_clients::git::{Git, Listing, TreeEntry};
+use renew_core::decide::plan::{Desired, ServiceKey, is_mismatch_of};
+use renew_core::state::record::move_over::{MoveOver, VacantPlace};
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::storage::binds::binds_of;
+use renew_stacks::stack::Stacks;
 
 /// The largest tracked file that is compared with its old place, in memory. A larger one counts as
 /// different.

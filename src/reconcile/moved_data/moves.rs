@@ -10,19 +10,19 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use crate::decide::plan::{Action, Desired, ServiceKey};
-use crate::git::objects::tracked;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::snapshots::places::folder_of;
-use crate::stacks::model::storage::data::{Data, written_at};
-use crate::stacks::model::storage::mounts::set_source;
-use crate::stacks::model::{Model, inside};
-use crate::state::{CopyStage, DataRecord, Record, ServiceRecord};
-use crate::sys::container;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::folders::has_only;
-use crate::sys::disk::host_path::is_gone;
+use crate::context::Context;
+use crate::snapshots::places::folder_of;
+use renew_base::problem::Problem;
+use renew_base::sys::container;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::folders::has_only;
+use renew_base::sys::disk::host_path::is_gone;
+use renew_clients::git::objects::tracked;
+use renew_core::decide::plan::{Action, Desired, ServiceKey};
+use renew_core::state::{CopyStage, DataRecord, Record, ServiceRecord};
+use renew_stacks::model::storage::data::{Data, written_at};
+use renew_stacks::model::storage::mounts::set_source;
+use renew_stacks::model::{Model, inside};
 
 /// Records the moves of data that a person has made in preparation for the `changes`. Call it
 /// before their containers exist, since those may fill the new places themselves.

@@ -10,23 +10,23 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::is_up_since;
-use crate::clients::Clients;
-use crate::decide::plan::{ContainerFact, ContainerState, Desired, Heal, StopTool};
-use crate::docker::engine::{Container, ContainerId, Ending, Inspected, State, ending};
-use crate::docker::temporary_name::is_temporary;
-use crate::problem::Problem;
-use crate::state::record::stops::Stop;
-use crate::state::{LeftDown, Record, ServiceRecord, StoredKey};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Ending, Inspected, State, ending};
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::decide::plan::{ContainerFact, ContainerState, Desired, Heal, StopTool};
+use renew_core::state::record::stops::Stop;
+use renew_core::state::{LeftDown, Record, ServiceRecord, StoredKey};
 
 /// The longest time between the exit of a container and the engine's stop event.
 const STOP_EVENT_DELAY: TimeDelta = TimeDelta::seconds(1);
 
 /// The exit code after KILL.
-pub(crate) const KILLED: i64 = 137;
+pub const KILLED: i64 = 137;
 /// The exit code after TERM.
-pub(crate) const TERMINATED: i64 = 143;
+pub const TERMINATED: i64 = 143;
 /// The exit code that the engine gives a container whose end it did not see, as after a power cut.
-pub(crate) const ORPHANED: i64 = 255;
+pub const ORPHANED: i64 = 255;
 
 /// The exit times of containers that were stopped on purpose, by id. They go into the record,
 /// because the engine keeps only 256 events and loses them when it restarts.
@@ -158,7 +158,7 @@ pub(super) fn left_down(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(crate) fn suspended_by(
+pub fn suspended_by(
     clients: &Clients<'_>,
     inspected: &Inspected,
     recorded: &Stops,

@@ -22,16 +22,16 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::read_back;
-use crate::decide::plan::{Definition, Join, Shared};
-use crate::docker::compose::{Scope, TempFile};
-use crate::docker::engine::{Container, Shown};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::privileges::paths;
-use crate::stacks::model::storage::{given_files, opened};
-use crate::stacks::model::{likeness, variables};
-use crate::stacks::stack::{Stack, Stacks, declared};
-use crate::state::{Record, ServiceRecord};
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::{Scope, TempFile};
+use renew_clients::docker::engine::{Container, Shown};
+use renew_core::decide::plan::{Definition, Join, Shared};
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::privileges::paths;
+use renew_stacks::model::storage::{given_files, opened};
+use renew_stacks::model::{likeness, variables};
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// Compose computes a hash in tens of milliseconds.
 pub const HASH_DEADLINE: Duration = Duration::from_secs(60);

@@ -5,11 +5,11 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Patience;
-use crate::decide::plan::{
+use renew_clients::connections::Patience;
+use renew_core::decide::plan::{
     Changes, ContainerFact, ContainerState, Desired, DesiredService, Heal, ServiceKey,
 };
-use crate::state::{DelayKey, Record};
+use renew_core::state::{DelayKey, Record};
 
 /// Returns how long the lookups of this run may take. A container that renew will not start now, as
 /// during a back-off, does not shorten that time: it may stay down for long, and a new image may be

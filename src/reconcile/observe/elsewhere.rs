@@ -6,10 +6,10 @@
 
 use std::path::Path;
 
-use crate::docker::engine::Container;
-use crate::state::Record;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::host_path::is_gone;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::host_path::is_gone;
+use renew_clients::docker::engine::Container;
+use renew_core::state::Record;
 
 /// Returns the project directory that a container belongs to, with symbolic links resolved.
 ///

@@ -5,10 +5,10 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::clients::Clients;
-use crate::docker::engine::{Engine, first_event_time};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::sys::net::http::OpenConnection;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::net::http::OpenConnection;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Engine, first_event_time};
 
 /// How long after the engine's start containers may fail through no fault of their own. The engine
 /// ignores `depends_on`, so `web` may come up before its `db`.

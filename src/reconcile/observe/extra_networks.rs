@@ -11,11 +11,11 @@ use std::net::IpAddr;
 use serde_json::{Value, json};
 
 use super::networks::asked_for;
-use crate::docker::engine::{Container, Endpoints, Engine, NetworkInspected};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::Record;
-use crate::state::record::extra_network::{ExtraNetwork, Heir};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, Endpoints, Engine, NetworkInspected};
+use renew_core::state::Record;
+use renew_core::state::record::extra_network::{ExtraNetwork, Heir};
+use renew_stacks::stack::{Stacks, declared};
 
 /// The places of the fixed addresses in the settings of an endpoint.
 const ADDRESSES: [&str; 2] = ["/IPAMConfig/IPv4Address", "/IPAMConfig/IPv6Address"];

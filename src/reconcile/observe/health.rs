@@ -15,24 +15,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::stops::Stops;
-use crate::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::decide::answers::Health;
-use crate::decide::plan::{Desired, ServiceKey};
-use crate::docker::engine::{Container, Outgoing, State};
-use crate::docker::temporary_name::is_temporary;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::state::{Record, StateDir};
 use examination::{Depth, as_listed, examine};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Outgoing, State};
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
+use renew_core::config::Config;
+use renew_core::decide::answers::Health;
+use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::state::{Record, StateDir};
 use waived_checks::waiver_of;
 
 /// Polls the services of this host. One whose record cannot be read is left out.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(crate) fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight, Problem> {
+pub fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight, Problem> {
     let engine = clients.engine()?;
     let mut projects: BTreeMap<String, Vec<Container>> = BTreeMap::new();
     for container in engine.all_compose_containers()? {
@@ -80,7 +80,7 @@ pub fn find_incidents(clients: &Clients<'_>, record: &Record) -> Result<Vec<Inci
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(crate) fn of_service<'c>(
+pub fn of_service<'c>(
     clients: &Clients<'_>,
     record: &Record,
     containers: impl Iterator<Item = &'c Container>,
@@ -136,7 +136,7 @@ pub(crate) fn of_service<'c>(
 /// The image id and the compose hash of a running container, if it is a *stranger*: one that renew
 /// has not verified. A container is verified if the release lists its id, or has both its image and
 /// its hash.
-pub(crate) fn as_stranger(record: &Record, container: &Container) -> Option<String> {
+pub fn as_stranger(record: &Record, container: &Container) -> Option<String> {
     let past = record.service(&container.key())?;
     let (image, hash) =
         (&container.image_id.0, container.config_hash.as_deref().unwrap_or_default());

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Utc};
 
 use super::images::local_image::parse;
-use crate::config::Service;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::engine::{Container, Engine, HOOK, State};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, Engine, HOOK, State};
+use renew_core::config::Service;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
 
 /// Lists the running hooks of a project.
 ///

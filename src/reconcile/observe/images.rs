@@ -18,21 +18,23 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::config::{ImageCheck, Service};
-use crate::decide::plan::{Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
-use crate::decide::version::VersionChange;
-use crate::docker::digest::Digest;
-use crate::docker::engine::{Container, Image, ImageId};
-use crate::docker::reference::{Named, Reference};
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::stacks::model::build::Supplier;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::Record;
 use aging::Aging;
 use local_image::{claims_of, is_here, parse, platform_of, suits};
 use origin::Origin;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::digest::Digest;
+use renew_clients::docker::engine::{Container, Image, ImageId};
+use renew_clients::docker::reference::{Named, Reference};
+use renew_core::config::{ImageCheck, Service};
+use renew_core::decide::plan::{
+    Desired, Fetch, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
+};
+use renew_core::decide::version::VersionChange;
+use renew_core::state::Record;
+use renew_stacks::model::build::Supplier;
+use renew_stacks::stack::{Stack, Stacks};
 
 /// The context for collecting the image facts of one service.
 pub(super) struct ImageScan<'a> {

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::decide::plan::{Definition, ServiceKey};
-use crate::docker::engine::Container;
-use crate::docker::temporary_name::is_temporary;
-use crate::stacks::model::storage::opened;
-use crate::state::{Record, ServiceRecord, StateDir};
+use renew_clients::docker::engine::Container;
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::decide::plan::{Definition, ServiceKey};
+use renew_core::state::{Record, ServiceRecord, StateDir};
+use renew_stacks::model::storage::opened;
 
 /// Returns the record with the goals of the attempts that took effect entered as released, and the
 /// compose services that are therefore unverified.

@@ -3,10 +3,10 @@
 //! A rollback removes the container together with its log, so renew keeps the last lines as
 //! *evidence* of what went wrong. Secrets and control characters are taken out first.
 
-use crate::docker::engine::{Container, LogTail};
-use crate::secrets::{self, Secrets};
-use crate::state::history::{ContainerEvidence, last_lines};
-use crate::text::sanitize::{one_line, uncoloured};
+use renew_base::secrets::{self, Secrets};
+use renew_base::text::sanitize::{one_line, uncoloured};
+use renew_clients::docker::engine::{Container, LogTail};
+use renew_core::state::history::{ContainerEvidence, last_lines};
 
 /// Length of the output that is searched for lines: a container may write megabytes in one line.
 const TAIL_BYTES_MAX: usize = 256 << 10;

@@ -8,14 +8,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, ContainerMount, Inspected, State};
-use crate::problem::Problem;
-use crate::state::Listened;
-use crate::state::containers::health_baseline::Endpoints;
-use crate::sys::net::ports::InnerPorts;
-use crate::sys::net::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
-use crate::sys::net::ports::peers::socket_paths;
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::InnerPorts;
+use renew_base::sys::net::ports::inside::{Holds, OpenSockets, Socket, sockets, tcp_ports};
+use renew_base::sys::net::ports::peers::socket_paths;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerMount, Inspected, State};
+use renew_core::state::Listened;
+use renew_core::state::containers::health_baseline::Endpoints;
 
 /// One poll of the ports of a container.
 #[derive(Default)]
@@ -101,7 +101,7 @@ pub fn socket_mounts(container: &Inspected) -> Vec<&ContainerMount> {
 }
 
 /// The ways in which others can call a container. `None` if renew cannot see it.
-pub(crate) fn endpoints(container: &Inspected) -> Option<Endpoints> {
+pub fn endpoints(container: &Inspected) -> Option<Endpoints> {
     /// The first of the ports that the kernel assigns, anew at each start (`ip_local_port_range`).
     const CHOSEN_MIN: u16 = 32_768;
     let mut ports = tcp_ports(container.id.as_str(), container.pid)?;

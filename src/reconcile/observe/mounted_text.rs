@@ -5,9 +5,9 @@
 
 use std::path::PathBuf;
 
-use crate::docker::engine::ContainerMount;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::text_or_empty;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_clients::docker::engine::ContainerMount;
 
 /// The most paths that are visited, and the size limit for one file.
 const FILES_MAX: usize = 200;

@@ -10,16 +10,16 @@ use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use crate::clients::Clients;
-use crate::decide::plan::{
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine;
+use renew_core::decide::plan::{
     ContainerFact, ContainerState, Desired, ImageFact, Mount, MountSource, Mounts, ServiceKey,
 };
-use crate::docker::engine;
-use crate::problem::Problem;
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::stacks::model::storage::mounts::clean;
-use crate::state::Record;
-use crate::sys::disk::fs::real;
+use renew_core::state::Record;
+use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::model::storage::mounts::clean;
 
 /// The mounts of a container that may hold the only copy of data: writable, and not a tracked file,
 /// a socket, a pipe or a character device. Tracked files are given by their paths below the top of
@@ -131,9 +131,9 @@ mod tests {
     use std::path::Path;
 
     use super::{is_anonymous, observed, real};
-    use crate::decide::plan::MountSource;
-    use crate::docker::engine;
-    use crate::stacks::model::storage::mounts::clean;
+    use renew_clients::docker::engine;
+    use renew_core::decide::plan::MountSource;
+    use renew_stacks::model::storage::mounts::clean;
 
     #[test]
     fn mounts_that_may_hold_data_are_found() {

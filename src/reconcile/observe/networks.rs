@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::definition::made_from;
-use crate::clients::Clients;
-use crate::decide::plan::{Definition, Join};
-use crate::docker::engine::{Container, Network, State};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{Model, referred};
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::Record;
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Network, State};
+use renew_core::decide::plan::{Definition, Join};
+use renew_core::state::Record;
+use renew_stacks::model::variables::plain;
+use renew_stacks::model::{Model, referred};
+use renew_stacks::stack::{Stacks, declared};
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {

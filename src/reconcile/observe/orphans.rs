@@ -10,13 +10,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::{ContainerFact, ContainerState};
-use crate::decide::plan::{ServiceKey, Tenure};
-use crate::docker::engine::{Container, State};
-use crate::state::containers::stopped_orphans;
-use crate::state::containers::stopped_orphans::Stage;
-use crate::state::{Record, StateDir};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{ContainerFact, ContainerState};
+use renew_core::decide::plan::{ServiceKey, Tenure};
+use renew_core::state::containers::stopped_orphans;
+use renew_core::state::containers::stopped_orphans::Stage;
+use renew_core::state::{Record, StateDir};
 
 /// The containers of a service that renew has begun to stop as orphans, by id.
 #[derive(Default)]

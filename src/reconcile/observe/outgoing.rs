@@ -4,8 +4,8 @@
 //! is drained afterwards. The planner must not take it for a second replica. Its name shows the
 //! stage, so even a run that follows an interrupted one can tell.
 
-use crate::docker::engine::{Container, Outgoing};
-use crate::state::Record;
+use renew_clients::docker::engine::{Container, Outgoing};
+use renew_core::state::Record;
 
 /// Returns true for a container that is on its way out. A container that has been renamed but has
 /// no successor is still the current one.

@@ -12,17 +12,17 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, ContainerFile, EngineError, State};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::storage::given_files::Supply;
-use crate::stacks::model::storage::mounts::clean;
-use crate::stacks::model::storage::{given_files, opened};
-use crate::stacks::stack::Stack;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::host_path;
-use crate::sys::sha256::sha256;
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::host_path;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerFile, EngineError, State};
+use renew_stacks::model::storage::given_files::Supply;
+use renew_stacks::model::storage::mounts::clean;
+use renew_stacks::model::storage::{given_files, opened};
+use renew_stacks::stack::Stack;
 
 /// The keys of the configs and secrets in which a container is known to differ from a `definition`
 /// of a `stack`.

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clients::Clients;
-use crate::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
-use crate::docker::engine::{Container, ContainerId, Inspected};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Inspected};
+use renew_core::decide::plan::{Desired, DesiredService, Join, Joined, Parent, Shared};
 
 /// Finds the joins of containers, and inspects each container at most once.
 pub struct Joins<'a> {

@@ -18,21 +18,21 @@ use super::condition::{has_code_of_stop, is_stop};
 use super::engine_outage::is_up_since;
 use super::health::crash_loop::has_just_started;
 use super::health::examination::as_listed;
-use crate::clients::Clients;
-use crate::config::{Mode, Service};
-use crate::decide::answers::Health;
-use crate::decide::plan::{
-    Action, ContainerFact, ContainerState, Desired, Heal, Observed, ServiceKey, StopTool,
-};
-use crate::docker::engine::{
+use renew_base::problem::Problem;
+use renew_base::sys::env::boot_id;
+use renew_base::sys::time::marks::host_booted_at;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{
     Container, Ending, Inspected, Removal, State, ending, removals, was_pruned,
 };
-use crate::docker::temporary_name::is_temporary;
-use crate::problem::Problem;
-use crate::state::record::stops::{Look, Running, Stop};
-use crate::state::{Record, ServiceRecord};
-use crate::sys::env::boot_id;
-use crate::sys::time::marks::host_booted_at;
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::config::{Mode, Service};
+use renew_core::decide::answers::Health;
+use renew_core::decide::plan::{
+    Action, ContainerFact, ContainerState, Desired, Heal, Observed, ServiceKey, StopTool,
+};
+use renew_core::state::record::stops::{Look, Running, Stop};
+use renew_core::state::{Record, ServiceRecord};
 
 /// A container that is stopped this soon after a crash was failing. Docker waits at most a minute
 /// before a restart.
@@ -41,7 +41,7 @@ const CRASH_LOOP: TimeDelta = TimeDelta::seconds(70);
 const TAKE_DOWN: TimeDelta = TimeDelta::seconds(10);
 
 /// The stored look as far as it holds in this boot.
-pub(crate) fn last_look(record: &Record, now: DateTime<Utc>) -> Look {
+pub fn last_look(record: &Record, now: DateTime<Utc>) -> Look {
     let boot = boot_id();
     let earlier = match &record.look {
         Some(look) if look.boot == boot => return look.clone(),
@@ -53,7 +53,7 @@ pub(crate) fn last_look(record: &Record, now: DateTime<Utc>) -> Look {
 }
 
 /// Notes in the `record` the containers that the `actions` will stop.
-pub(crate) fn claim(record: &mut Record, actions: &[Action], seen: &Observed, now: DateTime<Utc>) {
+pub fn claim(record: &mut Record, actions: &[Action], seen: &Observed, now: DateTime<Utc>) {
     let mut look = last_look(record, now);
     for action in actions {
         let key = action.key();
@@ -72,7 +72,7 @@ pub(crate) fn claim(record: &mut Record, actions: &[Action], seen: &Observed, no
 }
 
 /// Judges the ends of a service's containers.
-pub(crate) struct Stops<'a> {
+pub struct Stops<'a> {
     clients: &'a Clients<'a>,
     record: &'a Record,
     look: Look,

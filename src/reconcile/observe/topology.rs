@@ -13,12 +13,12 @@
 //! - It removes a hash whose conflict is over, because the network or volume is gone, or an
 //!   operator has accepted the old volume with `renew accept`.
 
-use crate::clients::Clients;
-use crate::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::state::Record;
-use crate::sys::sha256::sha256;
+use renew_base::problem::Problem;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
+use renew_core::state::Record;
 
 /// Takes both steps. The second removes the hash of a redefined network or volume that no longer
 /// exists (compose will create it as declared), and of a volume whose old definition an operator

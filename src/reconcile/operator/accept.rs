@@ -8,21 +8,21 @@
 use std::sync::Arc;
 
 use super::spared;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::pass::{PassRequest, with_preview_context};
-use crate::reconcile::run::resolve_only;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::consent::unplanned_dangers;
-use crate::reconcile::run::targets::files::written_files;
-use crate::reconcile::run::targets::networks;
-use crate::secrets::{self, hide};
-use crate::stacks::stack::containment::not_allowed;
-use crate::state::repository::commits;
-use crate::state::sites::{KnownSite, KnownSites};
+use crate::context::Context;
+use crate::pass::{PassRequest, with_preview_context};
+use crate::run::resolve_only;
+use crate::run::scope::RunScope;
+use crate::run::targets::consent::unplanned_dangers;
+use crate::run::targets::files::written_files;
+use crate::run::targets::networks;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::{self, hide};
+use renew_clients::connections::Clients;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
+use renew_core::state::repository::commits;
+use renew_core::state::sites::{KnownSite, KnownSites};
+use renew_stacks::stack::containment::not_allowed;
 
 /// The accepted refusals of one service.
 #[derive(Debug, Default)]

@@ -7,16 +7,16 @@
 
 use std::sync::Arc;
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::pass::{PassRequest, with_preview_context};
-use crate::reconcile::run::resolve_only;
-use crate::reconcile::run::scope::RunScope;
-use crate::secrets;
-use crate::state::record::approvals::{ApprovalRequest, Approved};
-use crate::text::sanitize::one_line;
+use crate::context::Context;
+use crate::pass::{PassRequest, with_preview_context};
+use crate::run::resolve_only;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_base::text::sanitize::one_line;
+use renew_clients::connections::Clients;
+use renew_core::config::Service;
+use renew_core::state::record::approvals::{ApprovalRequest, Approved};
 
 /// Approves the change that waits, and returns it. Without an `id`, the change is meant that the
 /// last run has asked about. Returns `None` if nothing needs approval.
@@ -24,7 +24,7 @@ use crate::text::sanitize::one_line;
 /// # Errors
 /// Fails if another change waits than the one that is meant, no plan can be made, or the state
 /// cannot be written.
-pub(crate) fn approve(
+pub fn approve(
     clients: &Clients<'_>,
     request: &PassRequest<'_>,
     service: &Service,

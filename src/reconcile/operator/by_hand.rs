@@ -11,25 +11,25 @@ use std::path::{Path, PathBuf};
 
 use super::held_back::HeldBack;
 use super::typed_files::{complete_older_files, copy_local_edits, shared_files};
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::docker::compose::{Compose, Scope};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::images::tags::tag;
-use crate::reconcile::observe::images::local_image::local_id;
-use crate::stacks::model::{Model, variables};
-use crate::stacks::resolve::env_command::env_of;
-use crate::stacks::resolve::env_file::Env;
-use crate::stacks::resolve::plain_files::PlainFiles;
-use crate::stacks::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
-use crate::stacks::resolve::{Resolver, Revision};
-use crate::stacks::source::open::{check_container, open};
-use crate::stacks::source::target;
-use crate::state::{Record, Resolved, STACKS_MAX, StateDir};
-use crate::sys;
-use crate::sys::container;
-use crate::sys::disk::fs::real;
-use crate::sys::exec::attached::MemoryFile;
+use crate::images::tags::tag;
+use crate::observe::images::local_image::local_id;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::container;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::exec::attached::MemoryFile;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::{Compose, Scope};
+use renew_core::config::{Config, Service};
+use renew_core::state::{Record, Resolved, STACKS_MAX, StateDir};
+use renew_stacks::model::{Model, variables};
+use renew_stacks::resolve::env_command::env_of;
+use renew_stacks::resolve::env_file::Env;
+use renew_stacks::resolve::plain_files::PlainFiles;
+use renew_stacks::resolve::spec::{DEADLINE, StackSpec, scope_in_tree};
+use renew_stacks::resolve::{Resolver, Revision};
+use renew_stacks::source::open::{check_container, open};
+use renew_stacks::source::target;
 
 /// The stacks of a service, ready for compose.
 pub struct ByHand {
@@ -39,7 +39,7 @@ pub struct ByHand {
     files: Vec<MemoryFile>,
     /// The compose services that keep the version of the release, although the working tree has
     /// another.
-    pub(crate) held_back: Vec<String>,
+    pub held_back: Vec<String>,
 }
 
 /// The files and tags of a service, compared with its release.
@@ -69,7 +69,7 @@ impl ByHand {
 
     /// Like `new`, but compose services with a change that is pending in `record` keep the version
     /// of their release, the version that is deployed.
-    pub(crate) fn keeping_to(
+    pub fn keeping_to(
         clients: &Clients<'_>,
         config: &Config,
         service: &Service,
@@ -126,7 +126,7 @@ impl ByHand {
     }
 
     /// Returns true if renew itself runs in one of the stacks.
-    pub(crate) fn runs_renew(&self, compose: &Compose<'_>) -> Result<bool, Problem> {
+    pub fn runs_renew(&self, compose: &Compose<'_>) -> Result<bool, Problem> {
         let Some(own_id) = container::compose().and(container::id()) else { return Ok(false) };
         for scope in &self.scopes {
             let is_own = match compose.config(scope, DEADLINE) {
@@ -146,7 +146,7 @@ impl ByHand {
     /// Lets the next run see that `build` with these `arguments` has succeeded, by tagging the
     /// images again. That run goes by the time at which an image was tagged, which older engines do
     /// not update for a build from the cache.
-    pub(crate) fn note_builds(clients: &Clients<'_>, record: &Record, arguments: &[OsString]) {
+    pub fn note_builds(clients: &Clients<'_>, record: &Record, arguments: &[OsString]) {
         let has = |word: &str| arguments.iter().any(|argument| argument == word);
         if ["--dry-run", "--check", "--print", "--help", "-h"].into_iter().any(has) {
             return;

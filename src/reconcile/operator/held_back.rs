@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use crate::clients::Clients;
-use crate::config::{Mode, Service};
-use crate::decide::plan::ServiceKey;
-use crate::problem::Problem;
-use crate::reconcile::observe::images::local_image::{fixed_name, local_id};
-use crate::stacks::model::Model;
-use crate::stacks::stack::recorded::overlay;
-use crate::state::{Record, ServiceRecord};
+use crate::observe::images::local_image::{fixed_name, local_id};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_core::config::{Mode, Service};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::Model;
+use renew_stacks::stack::recorded::overlay;
 
 /// The lists of a compose service whose order means nothing.
 const SETS: [&str; 12] = [

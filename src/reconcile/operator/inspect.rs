@@ -5,34 +5,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::plan::Changes;
-use crate::decide::snapshots::Method;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::extra_networks;
-use crate::reconcile::pass::{PassRequest, with_preview_context};
-use crate::reconcile::preflight::exposure::{Exposure, exposures};
-use crate::reconcile::preflight::named_in_mode;
-use crate::reconcile::report::Commits;
-use crate::reconcile::sites::are_checked;
-use crate::reconcile::sites::named::{self, StackSite};
-use crate::reconcile::sites::routers;
-use crate::reconcile::snapshots::cover;
-use crate::reconcile::snapshots::cover::Cover;
-use crate::reconcile::snapshots::data_scan::DataScanner;
-use crate::reconcile::snapshots::obstacles::Probe;
-use crate::reconcile::verify::coverage::{self, Gap};
-use crate::secrets::{self, RunSecrets};
-use crate::stacks::model::privileges::all_asked_paths;
-use crate::stacks::resolve::decrypt::{ReadBy, decrypt};
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::ignored_keys::misreadings;
-use crate::stacks::stack::providers::{made_by, taken_by};
-use crate::stacks::stack::secrets::of_service;
-use crate::stacks::stack::{Stack, Stacks, policy};
+use crate::context::Context;
+use crate::observe::extra_networks;
+use crate::pass::{PassRequest, with_preview_context};
+use crate::preflight::exposure::{Exposure, exposures};
+use crate::preflight::named_in_mode;
+use crate::report::Commits;
+use crate::sites::are_checked;
+use crate::sites::named::{self, StackSite};
+use crate::sites::routers;
+use crate::snapshots::cover;
+use crate::snapshots::cover::Cover;
+use crate::snapshots::data_scan::DataScanner;
+use crate::snapshots::obstacles::Probe;
+use crate::verify::coverage::{self, Gap};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_base::secrets::{self, RunSecrets};
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::Changes;
+use renew_core::decide::snapshots::Method;
+use renew_stacks::model::privileges::all_asked_paths;
+use renew_stacks::resolve::decrypt::{ReadBy, decrypt};
+use renew_stacks::stack::desired::read_desired;
+use renew_stacks::stack::ignored_keys::misreadings;
+use renew_stacks::stack::providers::{made_by, taken_by};
+use renew_stacks::stack::secrets::of_service;
+use renew_stacks::stack::{Stack, Stacks, policy};
 
 /// The repository and its stacks as the next sync would find them.
 pub struct Inspection {
@@ -48,7 +48,7 @@ pub struct Inspection {
     /// resolve.
     pub providers: BTreeMap<String, String>,
     /// The secrets of each service, which its facts may have in them.
-    pub(crate) secrets: BTreeMap<String, RunSecrets>,
+    pub secrets: BTreeMap<String, RunSecrets>,
 }
 
 /// A service whose stacks resolve.
@@ -60,20 +60,20 @@ pub struct ServiceFacts {
     /// The obstacles that its next snapshot would meet.
     pub snapshot_obstacles: Vec<Problem>,
     /// What that snapshot would copy.
-    pub(crate) covers: Vec<Cover>,
+    pub covers: Vec<Cover>,
     /// The compose services that a verification cannot judge fully.
-    pub(crate) gaps: BTreeMap<Gap, Vec<String>>,
+    pub gaps: BTreeMap<Gap, Vec<String>>,
     /// A warning for each compose service that gets a reference in place of a secret.
-    pub(crate) references: Vec<Problem>,
+    pub references: Vec<Problem>,
     /// A warning for each health check that has never passed.
-    pub(crate) broken_checks: Vec<Problem>,
+    pub broken_checks: Vec<Problem>,
     /// A warning for each network that was joined by hand.
-    pub(crate) extra_networks: Vec<Problem>,
-    pub(crate) verifies_sites: bool,
+    pub extra_networks: Vec<Problem>,
+    pub verifies_sites: bool,
     /// Its sites, if `verify.sites` is on.
-    pub(crate) sites: Vec<StackSite>,
+    pub sites: Vec<StackSite>,
     /// A warning for each router of Traefik that another stack has too.
-    pub(crate) router_clashes: Vec<Problem>,
+    pub router_clashes: Vec<Problem>,
 }
 
 /// A resolved stack.

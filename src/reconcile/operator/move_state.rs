@@ -9,18 +9,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::config::state_place::{LINK, StatePlace, TREE_FILE};
-use crate::git;
-use crate::stacks::source::state_link::{self, ARRIVING_FILE};
-use crate::state::StateDir;
-use crate::state::self_update::slot_dir::SlotDir;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::folders;
-use crate::sys::disk::fs::{existing, free_bytes, is_noexec, real, replace};
-use crate::sys::disk::lock::{FolderLock, Lock};
-use crate::sys::env;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::folders;
+use renew_base::sys::disk::fs::{existing, free_bytes, is_noexec, real, replace};
+use renew_base::sys::disk::lock::{FolderLock, Lock};
+use renew_base::sys::env;
+use renew_clients::connections::Clients;
+use renew_clients::git;
+use renew_core::config::Config;
+use renew_core::config::state_place::{LINK, StatePlace, TREE_FILE};
+use renew_core::state::StateDir;
+use renew_core::state::self_update::slot_dir::SlotDir;
+use renew_stacks::source::state_link::{self, ARRIVING_FILE};
 
 /// The time for git to tell whether the tree can be trusted.
 const GIT_DEADLINE: Duration = Duration::from_secs(30);
@@ -29,13 +29,13 @@ const GIT_DEADLINE: Duration = Duration::from_secs(30);
 const SPARE_BYTES: u64 = 64_000_000;
 
 /// Fails if another process of renew works with the configuration.
-pub(crate) type CheckAlone<'a> = &'a dyn Fn() -> io::Result<()>;
+pub type CheckAlone<'a> = &'a dyn Fn() -> io::Result<()>;
 
 /// Moves the state to its place if it is elsewhere and nothing speaks against that, and links it.
 ///
 /// # Errors
 /// Says why the state stays where it is. It can be used there.
-pub(crate) fn move_state(
+pub fn move_state(
     clients: &Clients<'_>,
     config: &Config,
     check_alone: CheckAlone<'_>,

@@ -10,15 +10,15 @@ mod winners;
 
 use std::collections::BTreeMap;
 
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::problem::Problem;
-use crate::reconcile::pass::{PassRequest, with_preview_context};
-use crate::secrets::{RunSecrets, SecretScope, hide};
-use crate::state::StateDir;
-use crate::state::outdated::TagReport;
-use crate::text::sanitize::one_line;
+use crate::pass::{PassRequest, with_preview_context};
 use pins::Pin;
+use renew_base::problem::Problem;
+use renew_base::secrets::{RunSecrets, SecretScope, hide};
+use renew_base::text::sanitize::one_line;
+use renew_clients::connections::Clients;
+use renew_core::config::{Config, Service};
+use renew_core::state::StateDir;
+use renew_core::state::outdated::TagReport;
 use winners::Inquiry;
 
 /// Returns the report on some `services`, and the error of the fetch if an older commit was read for that
@@ -26,7 +26,7 @@ use winners::Inquiry;
 ///
 /// # Errors
 /// Fails if the repository or compose is not available, or if the work is cancelled.
-pub(crate) fn find_outdated(
+pub fn find_outdated(
     clients: &Clients<'_>,
     config: &Config,
     services: &[&Service],

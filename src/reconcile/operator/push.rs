@@ -9,25 +9,25 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::{self, Config, PushFollow};
-use crate::git::objects::object_format::ObjectFormat;
-use crate::git::push::incoming;
-use crate::git::push::incoming::IncomingPack;
-use crate::git::{self, AllowedSigners, Git, Listing, TreePosition};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::images::disk_space::bytes;
-use crate::reconcile::pass::{self, PassRequest};
-use crate::reconcile::report::Report;
-use crate::stacks::source::folders::Folders;
-use crate::stacks::source::open::{is_missing, open, open_or_clone};
-use crate::stacks::source::pushed::follows_branch;
-use crate::stacks::source::target;
-use crate::stacks::source::target::TargetChoice;
-use crate::state::repository::pushed::PushedCommit;
-use crate::state::repository::{commits, pushed};
-use crate::state::{StateDir, releases};
-use crate::sys::disk::fs::free_bytes;
+use crate::images::disk_space::bytes;
+use crate::pass::{self, PassRequest};
+use crate::report::Report;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::free_bytes;
+use renew_clients::connections::Clients;
+use renew_clients::git::objects::object_format::ObjectFormat;
+use renew_clients::git::push::incoming;
+use renew_clients::git::push::incoming::IncomingPack;
+use renew_clients::git::{self, AllowedSigners, Git, Listing, TreePosition};
+use renew_core::config::{self, Config, PushFollow};
+use renew_core::state::repository::pushed::PushedCommit;
+use renew_core::state::repository::{commits, pushed};
+use renew_core::state::{StateDir, releases};
+use renew_stacks::source::folders::Folders;
+use renew_stacks::source::open::{is_missing, open, open_or_clone};
+use renew_stacks::source::pushed::follows_branch;
+use renew_stacks::source::target;
+use renew_stacks::source::target::TargetChoice;
 
 /// Time that the remote gets before a push goes on without it.
 const REMOTE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -54,7 +54,7 @@ impl<'a> PushIntake<'a> {
 
     /// As [`PushIntake::open`], for a push of the commit `id`. A blank repository gets the hash
     /// algorithm that this id has.
-    pub(crate) fn open_for(
+    pub fn open_for(
         clients: &'a Clients<'a>,
         config: &'a Config,
         id: &str,

@@ -13,19 +13,19 @@ use super::{
     begun_order, find_release, has_gone_back, lock_service, order_for, refuse_beside_order,
     store_order,
 };
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::docker::engine::Engine;
-use crate::docker::own_container::require_exchange;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::snapshots::obstacles::check_users;
-use crate::reconcile::snapshots::users::Users;
-use crate::state::snapshots::restore_target::release_for;
-use crate::state::snapshots::{ChosenSnapshots, REPLACES};
-use crate::state::{
+use crate::snapshots::obstacles::check_users;
+use crate::snapshots::users::Users;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::folders;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Engine;
+use renew_clients::docker::own_container::require_exchange;
+use renew_core::config::Config;
+use renew_core::state::snapshots::restore_target::release_for;
+use renew_core::state::snapshots::{ChosenSnapshots, REPLACES};
+use renew_core::state::{
     CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
 };
-use crate::sys::disk::folders;
 
 /// Like [`super::rollback`], but also restores the snapshot of that release. A service that has
 /// gone back already stays on its release and only gets the data. After a `git revert` that failed,
@@ -33,7 +33,7 @@ use crate::sys::disk::folders;
 ///
 /// # Errors
 /// Also fails if the release has no snapshot, or renew cannot take all writers off the data.
-pub(crate) fn rollback_with_data(
+pub fn rollback_with_data(
     clients: &Clients<'_>,
     config: &Config,
     name: &str,
@@ -107,7 +107,7 @@ fn reverted_to(record: &Record, earlier: Vec<Release>) -> Option<u64> {
 ///
 /// # Errors
 /// Fails if there is no such data, or as [`rollback_with_data`].
-pub(crate) fn restore(
+pub fn restore(
     clients: &Clients<'_>,
     config: &Config,
     name: &str,
@@ -189,7 +189,7 @@ fn check_writers(
 /// # Errors
 /// Fails if a container or a restore uses the data, another run works on the service, or the data
 /// or the record cannot be removed.
-pub(crate) fn discard(
+pub fn discard(
     clients: &Clients<'_>,
     config: &Config,
     name: &str,

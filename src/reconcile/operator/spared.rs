@@ -1,11 +1,11 @@
 //! The part of `renew accept` that ends the waits which an upgrade of renew has begun. Changes no
 //! container.
 
-use crate::decide::plan::{Danger, DangerKind, ServiceKey, spared_orphans};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::targets::Target;
-use crate::state::Record;
-use crate::state::record::upgrade::Spared;
+use crate::observe::Observation;
+use crate::run::targets::Target;
+use renew_core::decide::plan::{Danger, DangerKind, ServiceKey, spared_orphans};
+use renew_core::state::Record;
+use renew_core::state::record::upgrade::Spared;
 
 /// Lets the next run remove the orphans and replace the stale containers that the upgrade has spared.
 /// Returns them in the form of refusals.

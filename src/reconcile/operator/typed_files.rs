@@ -9,16 +9,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::held_back::HeldBack;
-use crate::config::{Config, Service, tree_top};
-use crate::git::Git;
-use crate::git::fast_forward::is_ancestor;
-use crate::problem::{Cause, Problem};
-use crate::stacks::resolve::Resolver;
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::state::{Record, STACKS_MAX, StateDir};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{read_bounded, real};
-use crate::sys::disk::path::is_yaml;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{read_bounded, real};
+use renew_base::sys::disk::path::is_yaml;
+use renew_clients::git::Git;
+use renew_clients::git::fast_forward::is_ancestor;
+use renew_core::config::{Config, Service, tree_top};
+use renew_core::state::{Record, STACKS_MAX, StateDir};
+use renew_stacks::resolve::Resolver;
+use renew_stacks::resolve::env_file::BYTES_MAX;
 
 /// Brings the compose files, env files and encrypted files of the working tree into the export, so
 /// that a hotfix counts and a waiting commit does not. Scripts stay as they were committed.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::syncing::Pass;
 use super::{PassRequest, Restart, Synced};
-use crate::clients::Clients;
-use crate::reconcile::report::{Outcome, Report};
-use crate::stacks::source::download;
-use crate::state::StateDir;
+use crate::report::{Outcome, Report};
+use renew_clients::connections::Clients;
+use renew_core::state::StateDir;
+use renew_stacks::source::download;
 
 /// Brings the services in step with the repository, on this thread. Sleeps only while all runs
 /// wait.

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{PassRequest, git_deadline, with_preview_context};
-use crate::clients::Clients;
-use crate::config::{Config, Repo, Service};
-use crate::git::remote::fetch::remote_id;
-use crate::reconcile::context::fix_search::WantedFix;
-use crate::reconcile::run::{self, scope::RunScope};
-use crate::stacks::source::open::open_for_plan;
-use crate::stacks::source::pushed::follows_branch;
+use crate::context::fix_search::WantedFix;
+use crate::run::{self, scope::RunScope};
+use renew_clients::connections::Clients;
+use renew_clients::git::remote::fetch::remote_id;
+use renew_core::config::{Config, Repo, Service};
+use renew_stacks::source::open::open_for_plan;
+use renew_stacks::source::pushed::follows_branch;
 
 /// The time between two requests to the remote.
 const ASK_EVERY: Duration = Duration::from_secs(3);

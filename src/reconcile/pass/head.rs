@@ -8,20 +8,20 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::answers;
-use crate::config::{self, Service};
-use crate::git::Commit;
-use crate::git::objects::description;
-use crate::git::remote::web;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::resolve::reuse;
-use crate::stacks::source::target::{TargetChoice, config_path};
-use crate::state::repository::head::{Head, HeadService, ServiceMode, Unnamed};
-use crate::state::runs::compared::headline;
-use crate::sys::disk::lock::Lock;
-use crate::sys::sha256::sha256;
+use crate::context::Context;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::sha256::sha256;
+use renew_clients::git::Commit;
+use renew_clients::git::objects::description;
+use renew_clients::git::remote::web;
+use renew_core::answers;
+use renew_core::config::{self, Service};
+use renew_core::state::repository::head::{Head, HeadService, ServiceMode, Unnamed};
+use renew_core::state::runs::compared::headline;
+use renew_stacks::resolve::reuse;
+use renew_stacks::source::target::{TargetChoice, config_path};
 
 /// Returns the head of a pass, and stores it if it is new. Errors are not passed on, because this
 /// description must never keep the runs from their work.

@@ -7,16 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::context::shared_projects::NamesByProject;
-use crate::reconcile::record::opened_files;
-use crate::state::containers::left_running;
-use crate::state::containers::left_running::LeftRunning;
-use crate::state::{Record, ServiceRecord};
-use crate::sys::disk::path::is_yaml;
+use crate::context::Context;
+use crate::context::shared_projects::NamesByProject;
+use crate::record::opened_files;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::path::is_yaml;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::containers::left_running;
+use renew_core::state::containers::left_running::LeftRunning;
+use renew_core::state::{Record, ServiceRecord};
 
 /// Finds the containers of a removed service that are not `declared` by another, and warns if any
 /// of them runs.

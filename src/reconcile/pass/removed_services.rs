@@ -9,19 +9,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::left_running;
-use crate::config::discover::Catalogue;
-use crate::config::{Config, Service};
-use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::apply::networks;
-use crate::reconcile::context::Context;
-use crate::reconcile::context::shared_projects::NamesByProject;
-use crate::reconcile::images::second_tags::SecondTags;
-use crate::reconcile::images::{pulled_tags, retain};
-use crate::reconcile::record::opened_files;
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::containers::departed;
-use crate::state::{FormerServices, Record, StateDir, known_services};
+use crate::apply::networks;
+use crate::context::Context;
+use crate::context::shared_projects::NamesByProject;
+use crate::images::second_tags::SecondTags;
+use crate::images::{pulled_tags, retain};
+use crate::record::opened_files;
+use crate::report::{Outcome, ServiceReport};
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::discover::Catalogue;
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::containers::departed;
+use renew_core::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {

@@ -32,29 +32,29 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::clients::Clients;
-use crate::clients::engine_poll::LatestEnginePoll;
-use crate::clients::freshness::{Freshness, HeadStart, NoPrograms};
-use crate::config::{Config, Service};
-use crate::decide::timing::schedule::Schedule;
-use crate::decide::timing::scheduler::Trigger;
-use crate::docker::compose::Compose;
-use crate::git::worktree::comparison::Comparison;
-use crate::git::{FetchOutcome, Git};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::report::Report;
-use crate::reconcile::run::Run;
-use crate::stacks::resolve::reuse;
-use crate::stacks::source::fetch::Fetched;
-use crate::stacks::source::path_owners::Ownership;
-use crate::stacks::source::target::TargetChoice;
-use crate::stacks::source::worktree::Worktree;
-use crate::state::StateDir;
-use crate::state::repository::commits;
-use crate::state::repository::head::Head;
-use crate::sys::threads::mutex::{Turnstile, locked};
-use crate::wait::{Halt, Resumable, WaitReason, Wakeup};
+use crate::context::Context;
+use crate::report::Report;
+use crate::run::Run;
+use renew_base::problem::Problem;
+use renew_base::sys::threads::mutex::{Turnstile, locked};
+use renew_clients::connections::Clients;
+use renew_clients::connections::engine_poll::LatestEnginePoll;
+use renew_clients::connections::freshness::{Freshness, HeadStart, NoPrograms};
+use renew_clients::docker::compose::Compose;
+use renew_clients::git::worktree::comparison::Comparison;
+use renew_clients::git::{FetchOutcome, Git};
+use renew_clients::wait::{Halt, Resumable, WaitReason, Wakeup};
+use renew_core::config::{Config, Service};
+use renew_core::decide::timing::schedule::Schedule;
+use renew_core::decide::timing::scheduler::Trigger;
+use renew_core::state::StateDir;
+use renew_core::state::repository::commits;
+use renew_core::state::repository::head::Head;
+use renew_stacks::resolve::reuse;
+use renew_stacks::source::fetch::Fetched;
+use renew_stacks::source::path_owners::Ownership;
+use renew_stacks::source::target::TargetChoice;
+use renew_stacks::source::worktree::Worktree;
 
 /// A scheduled service uses a poll whose age is at most its period divided by this number.
 const PERIOD_PARTS: u32 = 5;
@@ -84,7 +84,7 @@ pub struct CurrentRound {
 
 impl CurrentRound {
     /// Has every round report the services whose files a fetch has changed.
-    pub(crate) fn reporting_to(on_touched: OnTouched) -> CurrentRound {
+    pub fn reporting_to(on_touched: OnTouched) -> CurrentRound {
         CurrentRound { on_touched: Some(on_touched), ..CurrentRound::default() }
     }
 

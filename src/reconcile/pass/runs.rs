@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::config::Service;
-use crate::decide::timing::scheduler::PARKED_MAX;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::report::{Outcome, PROGRESS_LOG, ServiceReport};
-use crate::reconcile::run::Run;
-use crate::wait::{WaitReason, Wakeup};
+use crate::context::Context;
+use crate::report::{Outcome, PROGRESS_LOG, ServiceReport};
+use crate::run::Run;
+use renew_base::problem::Problem;
+use renew_clients::wait::{WaitReason, Wakeup};
+use renew_core::config::Service;
+use renew_core::decide::timing::scheduler::PARKED_MAX;
 
 /// The time for which a run that pulls keeps the next one from beginning. Containers then start in
 /// the order of the configuration, unless a pull is slow.

@@ -33,30 +33,30 @@ use super::{
     PassRequest, Restart, Synced, fix_search, git_deadline, head, removed_services, repository,
     stopped, unrecorded,
 };
-use crate::clients::Clients;
-use crate::clients::freshness::NoPrograms;
-use crate::config::Config;
-use crate::docker::compose::Compose;
-use crate::git::Git;
-use crate::problem::{Cause, Owner, Problem, Trouble};
-use crate::reconcile::apply::without_plan;
-use crate::reconcile::context::{Context, ContextMemory};
-use crate::reconcile::record::publish;
-use crate::reconcile::report::Report;
-use crate::reconcile::{helper, watch};
-use crate::stacks::resolve::reuse;
-use crate::stacks::source::fetch::Fetched;
-use crate::stacks::source::open::{awaits_first_push, open_or_clone};
-use crate::stacks::source::path_owners::Ownership;
-use crate::stacks::source::pushed::PUSH_TRIGGER;
-use crate::stacks::source::target::TargetChoice;
-use crate::stacks::source::worktree::Worktree;
-use crate::stacks::source::{fetch, pushed, state_link, target};
-use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
-use crate::state::images::silent_registries;
-use crate::state::{Silences, StateDir, known_services};
-use crate::sys::disk::fs::Stamp;
-use crate::wait::{Halt, LockWait, Resumable, Wakeup};
+use crate::apply::without_plan;
+use crate::context::{Context, ContextMemory};
+use crate::record::publish;
+use crate::report::Report;
+use crate::{helper, watch};
+use renew_base::problem::{Cause, Owner, Problem, Trouble};
+use renew_base::sys::disk::fs::Stamp;
+use renew_clients::connections::Clients;
+use renew_clients::connections::freshness::NoPrograms;
+use renew_clients::docker::compose::Compose;
+use renew_clients::git::Git;
+use renew_clients::wait::{Halt, LockWait, Resumable, Wakeup};
+use renew_core::config::Config;
+use renew_core::state::images::silent_registries;
+use renew_core::state::{Silences, StateDir, known_services};
+use renew_stacks::resolve::reuse;
+use renew_stacks::source::fetch::Fetched;
+use renew_stacks::source::open::{awaits_first_push, open_or_clone};
+use renew_stacks::source::path_owners::Ownership;
+use renew_stacks::source::pushed::PUSH_TRIGGER;
+use renew_stacks::source::target::TargetChoice;
+use renew_stacks::source::worktree::Worktree;
+use renew_stacks::source::{fetch, pushed, state_link, target};
+use renew_stacks::stack::containment::moves::refuse_redirected_mounts;
 
 /// A sync in progress.
 #[derive(Default)]

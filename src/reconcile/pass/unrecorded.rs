@@ -13,16 +13,16 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::clients::process_cache::TreeMounts;
-use crate::config::default_files::ENV;
-use crate::config::{Config, Service};
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::source::worktree::Worktree;
-use crate::stacks::stack::working_tree::without_reach;
-use crate::sys::disk::fs::Stamp;
-use crate::sys::threads::mutex::locked;
+use renew_base::sys::disk::fs::Stamp;
+use renew_base::sys::threads::mutex::locked;
+use renew_clients::connections::Clients;
+use renew_clients::connections::process_cache::TreeMounts;
+use renew_core::config::default_files::ENV;
+use renew_core::config::{Config, Service};
+use renew_stacks::model::Model;
+use renew_stacks::model::storage::mounts::writable;
+use renew_stacks::source::worktree::Worktree;
+use renew_stacks::stack::working_tree::without_reach;
 
 /// A stack that does not resolve may lack a file that is not among its known inputs.
 const KEPT_FOR: Duration = Duration::from_mins(5);

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::observe::topology::follow_volume_names;
+use renew_core::decide::plan::{
     Action, Danger, Database, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
 };
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::topology::follow_volume_names;
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
+use renew_core::state::Record;
+use renew_stacks::stack::Stacks;
 
 /// Returns true if the plan refuses a change. No files move then, even if stopped containers are
 /// started again.

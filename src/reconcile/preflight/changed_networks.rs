@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use super::claims::addresses;
 use super::lookup::{Blocked, Preflight};
 use super::networks::{belongs_to, check_subnet};
-use crate::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
-use crate::docker::engine::{Container, NetworkInspected};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::Stack;
-use crate::state::Record;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, NetworkInspected};
+use renew_core::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
+use renew_core::state::Record;
+use renew_stacks::stack::Stack;
 
 /// The containers that are replaced or removed, by compose service.
 pub type Leaving<'a> = BTreeMap<&'a str, Vec<&'a Container>>;

@@ -16,13 +16,13 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::docker::engine::Container;
-use crate::stacks::model::network::addresses::{Address, fixed};
-use crate::stacks::model::network::ports::wanted;
-use crate::stacks::model::storage::data::{Data, reaches, written_by};
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{Model, referred};
-use crate::sys::net::ports::Port;
+use renew_base::sys::net::ports::Port;
+use renew_clients::docker::engine::Container;
+use renew_stacks::model::network::addresses::{Address, fixed};
+use renew_stacks::model::network::ports::wanted;
+use renew_stacks::model::storage::data::{Data, reaches, written_by};
+use renew_stacks::model::variables::plain;
+use renew_stacks::model::{Model, referred};
 
 /// A resource that only one container can have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -175,8 +175,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{Claim, keeps, may_get};
-    use crate::stacks::model::Model;
-    use crate::stacks::model::network::addresses::Address;
+    use renew_stacks::model::Model;
+    use renew_stacks::model::network::addresses::Address;
 
     #[test]
     fn a_released_address_is_detected() {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
-use crate::clients::Clients;
-use crate::docker::engine::{Info, Shown};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::stacks::model::devices::{named_devices, reserved};
-use crate::stacks::model::variables::plain;
-use crate::stacks::stack::ignored_keys::{CDI_DEVICES, GPUS};
-use crate::sys;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Info, Shown};
+use renew_stacks::model::devices::{named_devices, reserved};
+use renew_stacks::model::variables::plain;
+use renew_stacks::stack::ignored_keys::{CDI_DEVICES, GPUS};
 
 /// The program that the engine looks for at startup to enable NVIDIA GPUs (moby
 /// `daemon/nvidia_linux.go`).

@@ -6,11 +6,11 @@
 
 use super::claims::holders::mounting;
 use super::lookup::{Candidate, Preflight};
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::State;
-use crate::docker::swarm;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::storage::data::{writes, written_by};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::State;
+use renew_clients::docker::swarm;
+use renew_core::decide::plan::ServiceKey;
+use renew_stacks::model::storage::data::{writes, written_by};
 
 /// Reports a container of an undeclared project that has the candidate's service name and writes
 /// all its data. Applies only to a compose service that is created for the first time.

@@ -9,19 +9,19 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::Service;
-use crate::config::checks::risks::Sensitive;
-use crate::decide::closure::closure;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Desired, ServiceKey, exposing};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::stacks::model::Model;
-use crate::stacks::model::privileges::mounted_paths;
-use crate::stacks::stack::{Stack, own};
-use crate::state::Record;
-use crate::sys::container::Access;
-use crate::sys::disk::fs::real;
+use crate::context::Context;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::container::Access;
+use renew_base::sys::disk::fs::real;
+use renew_core::config::Service;
+use renew_core::config::checks::risks::Sensitive;
+use renew_core::decide::closure::closure;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Desired, ServiceKey, exposing};
+use renew_core::state::Record;
+use renew_stacks::model::Model;
+use renew_stacks::model::privileges::mounted_paths;
+use renew_stacks::stack::{Stack, own};
 
 /// A directory of renew that a compose service can reach.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,14 +11,14 @@ use serde_json::Value;
 
 use super::claims::writers::written_in;
 use super::{Blocked, Claim, claimed, keeps, may_get};
-use crate::decide::closure::closure;
-use crate::decide::needs::{Edge, Graph};
-use crate::decide::plan::{Action, Reason, ServiceKey, Step};
-use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::docker::engine::{Container, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::stacks::stack::{Stack, declared};
+use crate::observe::Observation;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::closure::closure;
+use renew_core::decide::needs::{Edge, Graph};
+use renew_core::decide::plan::{Action, Reason, ServiceKey, Step};
+use renew_core::decide::waves::{Condition, Dependencies, reachable};
+use renew_stacks::stack::{Stack, declared};
 
 /// The resolution of a handover whose other half is blocked.
 pub const FIX_THE_OTHER: &str = "fix what blocks the other service; the next run changes both";
@@ -243,8 +243,8 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::{InnerHandover, bound_to, rounds, unready, with_handover_order};
-    use crate::decide::plan::ServiceKey;
-    use crate::decide::waves::{Condition, Dependencies};
+    use renew_core::decide::plan::ServiceKey;
+    use renew_core::decide::waves::{Condition, Dependencies};
 
     /// `a<b` reads: a takes what b gives up.
     fn handovers(text: &str) -> Vec<InnerHandover> {

@@ -1,11 +1,11 @@
 //! Checks that the image of a new container is present and can run on this host.
 
 use super::lookup::{Candidate, Preflight};
-use crate::docker::engine::Platform;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::parse;
-use crate::sys;
+use crate::observe::Observation;
+use crate::observe::images::local_image::parse;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_clients::docker::engine::Platform;
 
 /// Reports an invalid image name, or a missing image that will not be pulled.
 pub(super) fn check_presence(

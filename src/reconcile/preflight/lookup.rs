@@ -9,14 +9,14 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::claims::{Claim, keeps};
-use crate::clients::Clients;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId, NetworkInspected};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::Observation;
-use crate::stacks::model::Model;
-use crate::stacks::stack::{Stack, Stacks, declared};
+use crate::context::Context;
+use crate::observe::Observation;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, NetworkInspected};
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_stacks::model::Model;
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// Compose services whose containers cannot be created now, each with its obstacle.
 pub type Blocked = BTreeMap<ServiceKey, Problem>;

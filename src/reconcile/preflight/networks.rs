@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
 use super::providers;
-use crate::decide::plan::Step;
-use crate::docker::engine::{AddressPool, NetworkInspected};
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::referred;
-use crate::stacks::model::variables::plain;
-use crate::sys::net::http::Cidr;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::http::Cidr;
+use renew_clients::docker::engine::{AddressPool, NetworkInspected};
+use renew_core::decide::plan::Step;
+use renew_stacks::model::referred;
+use renew_stacks::model::variables::plain;
 
 /// The label with a network's key in the compose file.
 const NAME: &str = "com.docker.compose.network";
@@ -90,7 +90,7 @@ fn absent(
 }
 
 /// The resolution for a missing external `network` or `volume` that no stack creates.
-pub(crate) fn create_by_hand(kind: &str, name: &str) -> String {
+pub fn create_by_hand(kind: &str, name: &str) -> String {
     let restore = if kind == "network" { "" } else { ", or bring back the one with the data" };
     format!("`docker {kind} create {name}`{restore}")
 }
@@ -189,7 +189,7 @@ fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cid
 }
 
 /// Returns the network that `network_mode` names, unless its value is a keyword or a reference.
-pub(crate) fn named_in_mode(declared: &Value) -> Option<String> {
+pub fn named_in_mode(declared: &Value) -> Option<String> {
     let mode = declared["network_mode"].as_str().map(plain)?;
     let has_meaning = ["", "default", "bridge", "host", "none"].contains(&&*mode);
     (!has_meaning && !mode.contains(':')).then_some(mode)

@@ -22,13 +22,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::vetoes::Vetoes;
-use crate::decide::plan::{
+use crate::images::UnavailableImages;
+use renew_core::decide::plan::{
     Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
 };
-use crate::decide::waves::{Condition, Dependencies, reachable};
-use crate::reconcile::images::UnavailableImages;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::Record;
+use renew_core::decide::waves::{Condition, Dependencies, reachable};
+use renew_core::state::Record;
+use renew_stacks::source::unmoved::Unmoved;
 
 /// Everything that can keep an action from being carried out.
 pub struct Obstacles<'a> {

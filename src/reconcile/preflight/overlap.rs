@@ -8,19 +8,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::handover_sequence::InnerHandover;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::config::value::choice::UpdateOrder;
-use crate::decide::plan::{
+use crate::observe::{Observation, extra_networks};
+use crate::report::Order;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Image, State};
+use renew_clients::docker::reference::Reference;
+use renew_core::config::Service;
+use renew_core::config::value::choice::UpdateOrder;
+use renew_core::decide::plan::{
     Action, Desired, DesiredService, Lifetime, ServiceKey, Shared, Step, changed_topology, ties,
 };
-use crate::docker::engine::{Container, Image, State};
-use crate::docker::reference::Reference;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::{Observation, extra_networks};
-use crate::reconcile::report::Order;
-use crate::stacks::model::overlap::{StopsFirst, changed_route, obstacle};
-use crate::stacks::stack::{Stack, Stacks, declared};
+use renew_stacks::model::overlap::{StopsFirst, changed_route, obstacle};
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// The order of each change that is meant to start first, and has a running container to replace.
 pub type Overlaps = BTreeMap<ServiceKey, Order>;

@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use super::lookup::{Blocked, Candidate, Preflight};
 use super::providers;
-use crate::decide::plan::{Parent, Shared, Step, is_name_of};
-use crate::docker::engine::ContainerId;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::sharing;
-use crate::stacks::model::variables::plain;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::ContainerId;
+use renew_core::decide::plan::{Parent, Shared, Step, is_name_of};
+use renew_stacks::model::sharing;
+use renew_stacks::model::variables::plain;
 
 /// A reference to another container.
 #[derive(Debug, PartialEq, Eq)]

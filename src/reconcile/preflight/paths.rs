@@ -7,11 +7,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::devices::device_sources;
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::{inside, referred};
-use crate::sys::disk::host_path::may_exist;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::host_path::may_exist;
+use renew_stacks::model::devices::device_sources;
+use renew_stacks::model::storage::opened;
+use renew_stacks::model::{inside, referred};
 
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {

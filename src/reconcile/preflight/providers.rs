@@ -4,8 +4,8 @@
 //! that would be in the provider's way.
 
 use super::lookup::Preflight;
-use crate::decide::plan::ServiceKey;
-use crate::stacks::stack::providers::made_by;
+use renew_core::decide::plan::ServiceKey;
+use renew_stacks::stack::providers::made_by;
 
 /// A stack or service that creates a network, volume or container.
 pub(super) struct ResourceProvider {

@@ -12,20 +12,20 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::clients::tracker::Doing;
-use crate::config::Service;
-use crate::decide::answers::Phase;
-use crate::decide::gate::{Judgement, LocalUrl, Stopping, Works};
-use crate::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
-use crate::docker::engine::{Container, HealthStatus, State};
-use crate::health::{GateQuery, HealthUrl, ProbeFailure, Prober, UrlHistory, with_prober};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::waived_checks::runs_unchecked;
-use crate::reconcile::report::Gate;
-use crate::stacks::stack::secrets;
-use crate::wait::{Halt, Resumable, WaitReason};
+use crate::observe::Observation;
+use crate::observe::health::waived_checks::runs_unchecked;
+use crate::report::Gate;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{Container, HealthStatus, State};
+use renew_clients::health::{GateQuery, HealthUrl, ProbeFailure, Prober, UrlHistory, with_prober};
+use renew_clients::wait::{Halt, Resumable, WaitReason};
+use renew_core::config::Service;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::gate::{Judgement, LocalUrl, Stopping, Works};
+use renew_core::decide::plan::{Action, Gist, Joined, Reason, Shared, Step};
+use renew_stacks::stack::secrets;
 
 /// The key of the obstacle for which the gate refuses an action.
 pub const QUORUM: &str = "quorum";

@@ -1,7 +1,7 @@
 //! Tests of the checks that need no engine.
 
 use super::images::runs;
-use crate::docker::engine::Platform;
+use renew_clients::docker::engine::Platform;
 
 #[test]
 fn image_platforms_are_checked_against_the_host() {

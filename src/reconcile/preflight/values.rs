@@ -8,17 +8,17 @@
 use serde_json::Value;
 
 use super::Blocked;
-use crate::clients::Clients;
-use crate::decide::plan::{Action, Desired, is_change};
-use crate::docker::engine::{Inspected, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::stacks::model::values;
-use crate::stacks::model::values::ENVIRONMENT;
-use crate::stacks::model::variables::plain;
-use crate::stacks::resolve::encrypted::encrypted_values;
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::{ServiceRecord, UnsetVariable};
+use crate::observe::Observation;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Inspected, State};
+use renew_core::decide::plan::{Action, Desired, is_change};
+use renew_core::state::{ServiceRecord, UnsetVariable};
+use renew_stacks::model::values;
+use renew_stacks::model::values::ENVIRONMENT;
+use renew_stacks::model::variables::plain;
+use renew_stacks::resolve::encrypted::encrypted_values;
+use renew_stacks::stack::{Stacks, declared};
 
 /// Finds the `actions` whose containers may not be created from `stacks` because of their values.
 ///

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::lookup::{Candidate, Preflight};
-use crate::decide::plan::{Action, MountSource};
-use crate::docker::engine::{Container, ContainerMount, Engine, State};
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::devices::device_sources;
-use crate::stacks::model::{Model, inside};
-use crate::state::ServiceRecord;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::host_path::is_gone;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::host_path::is_gone;
+use renew_clients::docker::engine::{Container, ContainerMount, Engine, State};
+use renew_core::decide::plan::{Action, MountSource};
+use renew_core::state::ServiceRecord;
+use renew_stacks::model::devices::device_sources;
+use renew_stacks::model::{Model, inside};
 
 /// Reports a vanished source that the service had, and that the new containers would mount.
 ///

@@ -9,10 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Blocked;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::images::UnavailableImages;
+use crate::images::UnavailableImages;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::{Action, ServiceKey, Step};
 
 /// The origin of a veto. Of two errors the user sees the one whose source is listed first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

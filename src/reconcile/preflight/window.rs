@@ -4,15 +4,15 @@
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::plan::Changes;
-use crate::decide::timing::window;
-use crate::decide::timing::window::{Opening, Window};
-use crate::problem::{Cause, Problem};
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
-use crate::sys::time::zone;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::zone;
+use renew_clients::connections::Clients;
+use renew_core::config::Service;
+use renew_core::decide::plan::Changes;
+use renew_core::decide::timing::window;
+use renew_core::decide::timing::window::{Opening, Window};
+use renew_core::state::Record;
+use renew_stacks::stack::Stacks;
 
 /// Allows changes inside a window, and at any time before the first deployment, when a window has
 /// nothing to protect. If the time zone is unknown, defers them and also returns that problem.

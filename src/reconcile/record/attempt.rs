@@ -6,12 +6,12 @@
 //! ports on which it listened, since that cannot be seen once its container is gone.
 
 use super::{elsewhere, goal};
-use crate::decide::plan::{Action, Desired, ServiceKey, Step};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::verify::subject::InitialState;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::Stacks;
-use crate::state::{Attempt, Record, ServiceRecord};
+use crate::observe::Observation;
+use crate::verify::subject::InitialState;
+use renew_core::decide::plan::{Action, Desired, ServiceKey, Step};
+use renew_core::state::{Attempt, Record, ServiceRecord};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::Stacks;
 
 /// Returns the record with an attempt for each action in `todo` that creates containers.
 pub fn begin(

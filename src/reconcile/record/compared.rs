@@ -8,16 +8,16 @@
 
 use std::mem::discriminant;
 
-use crate::decide::plan::{Action, ServiceKey};
-use crate::problem::{Cause, Trouble};
-use crate::reconcile::context::Context;
-use crate::reconcile::report::ServiceReport;
-use crate::state::ServiceLock;
-use crate::state::runs::compared::{Compared, Position};
+use crate::context::Context;
+use crate::report::ServiceReport;
+use renew_base::problem::{Cause, Trouble};
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::state::ServiceLock;
+use renew_core::state::runs::compared::{Compared, Position};
 
 /// Stores the comparison that a run has `found`, or else the error that ended the run before it
 /// could compare. Returns true if something new was stored.
-pub(crate) fn store(
+pub fn store(
     cx: &Context<'_>,
     lock: &ServiceLock,
     found: Option<Compared>,

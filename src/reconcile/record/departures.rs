@@ -1,8 +1,8 @@
 //! The entries of a record for compose services that git no longer runs.
 
 use super::deployment::Deployment;
-use crate::decide::plan::{Reason, ServiceKey, Step};
-use crate::state::{Projects, Record, ServiceRecord};
+use renew_core::decide::plan::{Reason, ServiceKey, Step};
+use renew_core::state::{Projects, Record, ServiceRecord};
 
 /// Keeps a compose service that left git in the release until it is removed, for a rollback.
 pub fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deployment<'_>) {

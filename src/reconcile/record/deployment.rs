@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, Desired, ServiceKey};
-use crate::problem::Cause;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::Stacks;
-use crate::state::{Attempt, Record};
+use crate::observe::Observation;
+use crate::verify::{Verdict, Verdicts};
+use renew_base::problem::Cause;
+use renew_core::decide::plan::{Action, Desired, ServiceKey};
+use renew_core::state::{Attempt, Record};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::Stacks;
 
 /// The inputs and results of a run, from which its record is built.
 pub struct Deployment<'a> {

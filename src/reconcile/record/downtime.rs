@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clients::Clients;
-use crate::decide::plan::{Action, Gist, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId, Inspected, State};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::report::Outage;
+use crate::observe::Observation;
+use crate::report::Outage;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Inspected, State};
+use renew_core::decide::plan::{Action, Gist, ServiceKey, Step};
 
 type Outages = BTreeMap<ServiceKey, Outage>;
 

@@ -7,15 +7,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{ContainerState, Definition, DesiredService, MountSource, ServiceKey};
-use crate::maps::IntoMap;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::elsewhere::without_links;
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::stacks::model::storage::mounts::clean;
-use crate::stacks::model::storage::opened;
-use crate::state::ServiceRecord;
+use crate::observe::Observation;
+use crate::observe::elsewhere::without_links;
+use renew_base::maps::IntoMap;
+use renew_core::decide::plan::{
+    ContainerState, Definition, DesiredService, MountSource, ServiceKey,
+};
+use renew_core::state::ServiceRecord;
+use renew_stacks::model::Model;
+use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::model::storage::mounts::clean;
+use renew_stacks::model::storage::opened;
 
 /// Notes in the entry of a compose service (`record`) the directory from which its containers were
 /// started, and their bind mounts. Both are cleared if that is one of renew's own `directories`.

@@ -5,9 +5,9 @@
 //! whoever made the last commit. So a commit is not the cause merely because it is the newest, and
 //! a cause that was not seen is not named.
 
-use crate::decide::plan::{Action, Gist, Reason, networks_in_words};
-use crate::docker::reference::is_same_name;
-use crate::reconcile::report::Baseline;
+use crate::report::Baseline;
+use renew_clients::docker::reference::is_same_name;
+use renew_core::decide::plan::{Action, Gist, Reason, networks_in_words};
 
 /// Returns whether the commit caused any of the `tried` actions, and a sentence for each other
 /// cause.
@@ -148,8 +148,8 @@ fn change_by_hand(action: &Action, by_hand: Option<&String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::causes;
-    use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
-    use crate::reconcile::report::Baseline;
+    use crate::report::Baseline;
+    use renew_core::decide::plan::{Action, Gist, ImagePair, Reason, Step};
 
     #[test]
     fn the_cause_is_named_and_not_the_commit_that_is_there() {

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Gist, Reason, Step};
-use crate::decide::version::name_and_tag;
-use crate::events::Deed;
-use crate::reconcile::report::ServiceReport;
-use crate::state::Record;
-use crate::state::history::{HistoryEntry, PastAction};
+use crate::report::ServiceReport;
+use renew_core::decide::plan::{Action, Gist, Reason, Step};
+use renew_core::decide::version::name_and_tag;
+use renew_core::events::Deed;
+use renew_core::state::Record;
+use renew_core::state::history::{HistoryEntry, PastAction};
 
 /// The most versions or names that a title lists.
 const LISTED_MAX: usize = 2;

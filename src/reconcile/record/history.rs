@@ -12,29 +12,29 @@ use chrono::{DateTime, Utc};
 
 use super::explanation::causes;
 use super::{downtime, headline, publish, sighting};
-use crate::decide::plan::{Action, Gist, Reason, Step};
-use crate::decide::version::{Claims, VersionChange};
-use crate::docker::engine::Container;
-use crate::events::{Event, Lasting, RunDetails, RunEvent};
-use crate::git::objects::description::is_only_one_since;
-use crate::git::push::outgoing::WORKING_TREE_AUTHOR;
-use crate::maps::IntoMap;
-use crate::problem::{
+use crate::context::Context;
+use crate::observe::images::local_image::claims_of;
+use crate::report::{Baseline, LostSites, Order, Outcome, Remarks, ServiceReport};
+use renew_base::maps::IntoMap;
+use renew_base::problem::{
     Cause, FILE_NOT_RESTORED, FILE_SET_BACK, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT,
     SITE_UNCHECKED, Trouble,
 };
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::images::local_image::claims_of;
-use crate::reconcile::report::{Baseline, LostSites, Order, Outcome, Remarks, ServiceReport};
-use crate::secrets::hide;
-use crate::state::StoredKey::Known;
-use crate::state::history::{
+use renew_base::secrets::hide;
+use renew_clients::docker::engine::Container;
+use renew_clients::git::objects::description::is_only_one_since;
+use renew_clients::git::push::outgoing::WORKING_TREE_AUTHOR;
+use renew_core::decide::plan::{Action, Gist, Reason, Step};
+use renew_core::decide::version::{Claims, VersionChange};
+use renew_core::events::{Event, Lasting, RunDetails, RunEvent};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
     StoredProblem, UncheckedImage,
 };
-use crate::state::repository::{local_work, pushed};
-use crate::state::runs::compared::{Compared, Position, Prospect};
-use crate::state::{History, Record, ServiceLock};
+use renew_core::state::repository::{local_work, pushed};
+use renew_core::state::runs::compared::{Compared, Position, Prospect};
+use renew_core::state::{History, Record, ServiceLock};
 
 /// Returns true for a warning that `status` keeps until a run no longer has it.
 fn is_lasting(cause: &Cause) -> bool {

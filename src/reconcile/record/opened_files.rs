@@ -8,12 +8,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::clients::Clients;
-use crate::reconcile::context::Context;
-use crate::stacks::model::storage::opened;
-use crate::stacks::stack::Stacks;
-use crate::state::{Record, StateDir, releases};
-use crate::sys::disk::files::Files;
+use crate::context::Context;
+use renew_base::sys::disk::files::Files;
+use renew_clients::connections::Clients;
+use renew_core::state::{Record, StateDir, releases};
+use renew_stacks::model::storage::opened;
+use renew_stacks::stack::Stacks;
 
 /// Deletes the decrypted files that a service no longer needs, and updates their list (`opened`) in
 /// its new record. Returns true if the list has changed, so that the record has to be stored again.

@@ -4,13 +4,13 @@
 //! has finished. This module also covers what no such run reports: the problems of the pass itself,
 //! such as an unreachable remote, and runs that failed before they had a plan.
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::decide::timing::scheduler::Trigger;
-use crate::events::{self, Event, RunEvent};
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::report::{Outcome, Report};
-use crate::sys::disk::mount_table::is_read_only;
+use crate::report::{Outcome, Report};
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::disk::mount_table::is_read_only;
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
+use renew_core::decide::timing::scheduler::Trigger;
+use renew_core::events::{self, Event, RunEvent};
 
 /// Publishes an event with the present time and the id of the current pass (`clients.run`).
 pub fn event(clients: &Clients<'_>, config: &Config, event: Event<'_>) {
@@ -49,7 +49,7 @@ pub fn pass(clients: &Clients<'_>, config: &Config, report: &Report) {
 ///
 /// A single failed fetch is common on a poor link, so the event stream stores it without notifying
 /// people. They are normally notified when the next fetch fails too.
-pub(crate) fn poll(
+pub fn poll(
     clients: &Clients<'_>,
     config: &Config,
     report: &Report,

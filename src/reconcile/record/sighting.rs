@@ -7,19 +7,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::answers::Health;
-use crate::decide::plan::{Reason, ServiceKey};
-use crate::docker::engine::{Container, State};
-use crate::docker::temporary_name::is_temporary;
-use crate::events::Serving;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::health;
-use crate::reconcile::observe::health::examination::{Depth, as_listed};
-use crate::reconcile::report::{LostSites, Outcome, ServiceReport};
-use crate::secrets::hide;
-use crate::state::Record;
-use crate::state::history::{SeenImage, Sighting};
+use crate::context::Context;
+use crate::observe::health;
+use crate::observe::health::examination::{Depth, as_listed};
+use crate::report::{LostSites, Outcome, ServiceReport};
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets::hide;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::decide::answers::Health;
+use renew_core::decide::plan::{Reason, ServiceKey};
+use renew_core::events::Serving;
+use renew_core::state::Record;
+use renew_core::state::history::{SeenImage, Sighting};
 
 /// Looks at the containers of a service, and compares them with its release: the last good version,
 /// which the record (its state file) describes.

@@ -1,11 +1,11 @@
 //! Finds the open problem in the report of a service, for its notices.
 
 use super::{Outcome, ServiceReport};
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{DangerKind, Gist};
-use crate::events::{EventName, Lasting};
-use crate::problem::Cause;
-use crate::state::record::consent::ConsentRequest;
+use renew_base::problem::Cause;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{DangerKind, Gist};
+use renew_core::events::{EventName, Lasting};
+use renew_core::state::record::consent::ConsentRequest;
 
 impl ServiceReport {
     /// The open problem that an operator should hear of: the error, the refused changes, or a tag
@@ -17,7 +17,7 @@ impl ServiceReport {
     }
 
     /// The same with the ID of a request kept apart from the target of a rollback.
-    pub(crate) fn open_problem(&self) -> Option<Lasting> {
+    pub fn open_problem(&self) -> Option<Lasting> {
         let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
         Some(Lasting { findings, ..self.most_urgent_problem()? })
     }
@@ -97,8 +97,8 @@ impl ServiceReport {
 
 #[cfg(test)]
 mod tests {
-    use crate::reconcile::report::{Outcome, Remarks, ServiceReport};
-    use crate::state::record::consent::ConsentRequest;
+    use crate::report::{Outcome, Remarks, ServiceReport};
+    use renew_core::state::record::consent::ConsentRequest;
 
     #[test]
     fn a_program_finds_the_id_of_a_refusal_in_undone() {

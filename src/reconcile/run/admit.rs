@@ -35,10 +35,10 @@ use super::plan::Plan;
 use super::scope::RunScope;
 use super::snapshots::snapshot_need;
 use super::targets::predecessors;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::state::Record;
-use crate::wait::{LockWait, Resumable};
+use crate::preflight::vetoes::{Extent, Source};
 use handover::{PredictRun, TakerWait};
+use renew_clients::wait::{LockWait, Resumable};
+use renew_core::state::Record;
 use way_back::{RestorePlan, WayBack};
 
 /// The progress of the step, which is kept while a check waits. Passed checks are not repeated.

@@ -7,27 +7,27 @@ use std::net::IpAddr;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::decide::settings::Block;
-use crate::decide::sites::Locks;
-use crate::decide::snapshots::DataTies;
-use crate::decide::snapshots::writers::Stays;
-use crate::docker::engine::{Container, ContainerId, State};
-use crate::lease::SlotOutlook;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::engine_outage::OutageWatch;
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::snapshots::live_copy::LiveCopy;
-use crate::reconcile::verify::subject::InitialState;
-use crate::reconcile::verify::{Verdict, Verdicts};
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::Record;
-use crate::state::history::ContainerEvidence;
-use crate::state::record::consent::ConsentRequest;
-use crate::state::sites::Heard;
+use crate::observe::Observation;
+use crate::observe::engine_outage::OutageWatch;
+use crate::preflight::Blocked;
+use crate::snapshots::live_copy::LiveCopy;
+use crate::verify::subject::InitialState;
+use crate::verify::{Verdict, Verdicts};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, ContainerId, State};
+use renew_clients::lease::SlotOutlook;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_core::decide::settings::Block;
+use renew_core::decide::sites::Locks;
+use renew_core::decide::snapshots::DataTies;
+use renew_core::decide::snapshots::writers::Stays;
+use renew_core::state::Record;
+use renew_core::state::history::ContainerEvidence;
+use renew_core::state::record::consent::ConsentRequest;
+use renew_core::state::sites::Heard;
+use renew_stacks::source::unmoved::Unmoved;
 
 /// What became of the planned actions of a run. The *release* is the deployed and verified version
 /// of the service, and a *change* is an action that deploys another version.
@@ -39,7 +39,7 @@ pub struct Applied {
     pub earlier_settings: Vec<Block>,
     /// The changes that the previous run has refused, with the ID that a commit has to list in
     /// order to accept them.
-    pub(crate) earlier_request: Option<ConsentRequest>,
+    pub earlier_request: Option<ConsentRequest>,
     /// Containers that were running before the run changed anything.
     pub ran_before: BTreeSet<ContainerId>,
     /// Actions that were carried out or tried.

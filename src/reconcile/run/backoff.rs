@@ -11,18 +11,18 @@ use super::applied::Applied;
 use super::check::Check;
 use super::plan::Plan;
 use super::scope::RunScope;
-use crate::clients::Clients;
-use crate::decide::plan::{Action, BuildFact, Reason, ServiceKey, Step};
-use crate::key_text::KeyText;
-use crate::problem::{Cause, Owner, Problem, Retry, Trouble};
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::verify::Verdict;
-use crate::state::{Awaited, Delay, DelayKey, Delays, Record};
-use crate::sys::disk::fs::free_bytes;
-use crate::sys::sha256::sha256;
+use crate::images::UnavailableImages;
+use crate::observe::Observation;
+use crate::preflight::Blocked;
+use crate::preflight::vetoes::Source;
+use crate::verify::Verdict;
+use renew_base::key_text::KeyText;
+use renew_base::problem::{Cause, Owner, Problem, Retry, Trouble};
+use renew_base::sys::disk::fs::free_bytes;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_core::decide::plan::{Action, BuildFact, Reason, ServiceKey, Step};
+use renew_core::state::{Awaited, Delay, DelayKey, Delays, Record};
 
 /// The least gain of free space after which a pull that filled the disk is tried again at once.
 const FREED_BYTES_MIN: u64 = 4 * 1024 * 1024;
@@ -310,7 +310,7 @@ fn tried_hash(tried: Option<Tried<'_>>, image_id: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Tried, UnavailableImages, overtaken, tried_hash};
-    use crate::problem::{Cause, Problem};
+    use renew_base::problem::{Cause, Problem};
 
     #[test]
     fn the_stored_hash_of_a_try_is_pinned() {

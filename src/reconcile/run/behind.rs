@@ -2,12 +2,12 @@
 //! request needs for its answer. Changes nothing.
 
 use super::plan::Plan;
-use crate::decide::closure::closure;
-use crate::decide::needs::{Edge, Keys};
-use crate::decide::plan::{Desired, ServiceKey, ties};
-use crate::docker::engine::Container;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::stack::{Stacks, declared};
+use renew_clients::docker::engine::Container;
+use renew_core::decide::closure::closure;
+use renew_core::decide::needs::{Edge, Keys};
+use renew_core::decide::plan::{Desired, ServiceKey, ties};
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::stack::{Stacks, declared};
 
 /// The relations that lead from a compose service to those that it needs for an answer.
 const BEHIND: &[Edge] = &[Edge::DependsOn, Edge::Joins, Edge::Follows, Edge::Names];

@@ -53,26 +53,28 @@ use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::sites;
 use super::snapshots::snapshot_need;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint};
-use crate::docker::engine::Container;
-use crate::problem::Problem;
-use crate::reconcile::apply::changed_networks::ChangeKind;
-use crate::reconcile::apply::outgoing::restore_names;
-use crate::reconcile::apply::{Apply, BeforeStart, Remaining, Tree};
-use crate::reconcile::images::retain::{self, Retainers};
-use crate::reconcile::moved_data::{move_over, moves};
-use crate::reconcile::observe::engine_outage::OutageWatch;
-use crate::reconcile::observe::stops;
-use crate::reconcile::preflight::accepted;
-use crate::reconcile::preflight::changed_networks::{ChangedNetwork, Recreation};
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::record::{attempt, downtime};
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::verify::subject::InitialState;
-use crate::state::Record;
-use crate::wait::Resumable;
+use crate::apply::changed_networks::ChangeKind;
+use crate::apply::outgoing::restore_names;
+use crate::apply::{Apply, BeforeStart, Remaining, Tree};
+use crate::images::retain::{self, Retainers};
+use crate::moved_data::{move_over, moves};
+use crate::observe::engine_outage::OutageWatch;
+use crate::observe::stops;
+use crate::preflight::accepted;
+use crate::preflight::changed_networks::{ChangedNetwork, Recreation};
+use crate::preflight::vetoes::{Extent, Source};
+use crate::record::{attempt, downtime};
+use crate::report::ServiceReport;
+use crate::verify::subject::InitialState;
 use live_snapshot::Finishing;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::Container;
+use renew_clients::wait::Resumable;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
+    Action, DesiredStack, Sequence, ServiceKey, Step, topology_fingerprint,
+};
+use renew_core::state::Record;
 use todo::Todo;
 
 /// Notes which sites answer before a change. This comes before the files move, since a proxy may

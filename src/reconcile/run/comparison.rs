@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use super::applied::Applied;
 use super::plan::Plan;
 use super::targets::Target;
-use crate::decide::plan::{Action, ServiceKey, is_change};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::record::goal;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::{Record, ServiceRecord};
+use crate::observe::Observation;
+use crate::record::goal;
+use renew_core::decide::plan::{Action, ServiceKey, is_change};
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::source::unmoved::Unmoved;
 
 /// The target of a run (the state that git declares) beside the current release, which the record
 /// describes.

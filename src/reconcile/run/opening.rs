@@ -28,14 +28,14 @@ use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
 use super::targets::{Target, consent, inherited, settled, started_by_hand};
-use crate::decide::plan::{Action, Gist, ServiceKey};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::waived_checks;
-use crate::reconcile::report::ServiceReport;
-use crate::stacks::resolve::kept_output;
-use crate::state::Record;
-use crate::wait::Resumable;
+use crate::observe::Observation;
+use crate::observe::health::waived_checks;
+use crate::report::ServiceReport;
+use renew_base::problem::Problem;
+use renew_clients::wait::Resumable;
+use renew_core::decide::plan::{Action, Gist, ServiceKey};
+use renew_core::state::Record;
+use renew_stacks::resolve::kept_output;
 
 /// A run that has its first plan.
 pub struct Opening {

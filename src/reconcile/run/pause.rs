@@ -4,14 +4,14 @@
 
 use chrono::Local;
 
-use crate::config::Service;
-use crate::config::discover::name_of;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Gist, ImagePair, Reason, Step};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::{Pause, pause};
+use crate::context::Context;
+use crate::report::{Outcome, ServiceReport};
+use renew_base::problem::Problem;
+use renew_core::config::Service;
+use renew_core::config::discover::name_of;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, Gist, ImagePair, Reason, Step};
+use renew_core::state::{Pause, pause};
 
 /// Returns the report that takes the place of a run, if the service is paused.
 ///

@@ -16,32 +16,32 @@ use super::ports::Ports;
 use super::scope::RunScope;
 use super::targets::files::stack_files::KeptFiles;
 use super::targets::{Target, predecessors};
-use crate::config::Mode;
-use crate::decide::effective_version::{Decision, Facts, Waiter, Why, decide};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::observe::health::waived_checks::needed_by;
+use crate::preflight::handover_sequence::InnerHandover;
+use crate::preflight::obstacles::replanned;
+use crate::preflight::quorum_gate::{GateMemory, QuorumGate};
+use crate::preflight::vetoes::{Extent, Source, Vetoes};
+use crate::preflight::{Blocked, values};
+use crate::snapshots::data_scan::{DataScan, Listed};
+use crate::snapshots::members::Members;
+use crate::snapshots::unattended::new_containers;
+use crate::verify::subject::InitialState;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::config::Mode;
+use renew_core::decide::effective_version::{Decision, Facts, Waiter, Why, decide};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
     Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
 };
-use crate::decide::snapshots::{DataTies, Method};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::health::waived_checks::needed_by;
-use crate::reconcile::preflight::handover_sequence::InnerHandover;
-use crate::reconcile::preflight::obstacles::replanned;
-use crate::reconcile::preflight::quorum_gate::{GateMemory, QuorumGate};
-use crate::reconcile::preflight::vetoes::{Extent, Source, Vetoes};
-use crate::reconcile::preflight::{Blocked, values};
-use crate::reconcile::snapshots::data_scan::{DataScan, Listed};
-use crate::reconcile::snapshots::members::Members;
-use crate::reconcile::snapshots::unattended::new_containers;
-use crate::reconcile::verify::subject::InitialState;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::builds::Sources;
-use crate::stacks::stack::declared;
-use crate::stacks::stack::own;
-use crate::state::Record;
-use crate::state::record::succession::Successor;
+use renew_core::decide::snapshots::{DataTies, Method};
+use renew_core::state::Record;
+use renew_core::state::record::succession::Successor;
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::stack::builds::Sources;
+use renew_stacks::stack::declared;
+use renew_stacks::stack::own;
 
 /// The actions of a run, with the facts that they were decided from.
 pub struct Plan {
@@ -59,7 +59,7 @@ pub struct Plan {
     /// known once the plan has passed its checks.
     pub handovers: Vec<InnerHandover>,
     /// If this service leaves git: the new compose services of other services that take its place.
-    pub(crate) successors: Vec<Successor>,
+    pub successors: Vec<Successor>,
     /// The files of the working tree that are to be updated: those of the compose services that
     /// were getting git's version when the plan passed its checks.
     pub moving: Moving,

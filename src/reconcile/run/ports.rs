@@ -17,17 +17,17 @@ use serde_json::Value;
 
 use super::scope::RunScope;
 use super::targets::Target;
-use crate::decide::plan::{Action, DesiredService, ServiceKey, Step};
-use crate::docker::engine::State;
-use crate::problem::Problem;
-use crate::reconcile::observe::{Observation, listeners};
-use crate::reconcile::verify::ports::{OwedPorts, Version};
-use crate::stacks::model::network::rerouting::Rerouting;
-use crate::stacks::model::network::routes::Routes;
-use crate::stacks::stack::declared;
-use crate::state::{Listened, Record, ServiceRecord, releases};
-use crate::sys::container::{self, Namespace};
-use crate::sys::net::ports::InnerPorts;
+use crate::observe::{Observation, listeners};
+use crate::verify::ports::{OwedPorts, Version};
+use renew_base::problem::Problem;
+use renew_base::sys::container::{self, Namespace};
+use renew_base::sys::net::ports::InnerPorts;
+use renew_clients::docker::engine::State;
+use renew_core::decide::plan::{Action, DesiredService, ServiceKey, Step};
+use renew_core::state::{Listened, Record, ServiceRecord, releases};
+use renew_stacks::model::network::rerouting::Rerouting;
+use renew_stacks::model::network::routes::Routes;
+use renew_stacks::stack::declared;
 
 /// What the ports of a service are judged from: the state to reach, and the existing containers.
 pub struct Ports<'a> {

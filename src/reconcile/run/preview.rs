@@ -17,22 +17,22 @@ use super::scope::RunScope;
 use super::sites::{self, overtaking};
 use super::snapshots::forecast;
 use super::targets::{Target, settings};
-use crate::config::Service;
-use crate::config::checks::risks::MOUNT_LESS;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{DangerKind, Reason, dangers};
-use crate::decide::plan::{ServiceKey, Step};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::context::fix_search::WantedFix;
-use crate::reconcile::handover::exchange::PredictedRun;
-use crate::reconcile::images::images_to_pull;
-use crate::reconcile::report::ServiceReport;
-use crate::secrets;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::secrets::of_service;
-use crate::state::{CopyStage, Record};
-use crate::wait::Halt;
+use crate::context::Context;
+use crate::context::fix_search::WantedFix;
+use crate::handover::exchange::PredictedRun;
+use crate::images::images_to_pull;
+use crate::report::ServiceReport;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_clients::wait::Halt;
+use renew_core::config::Service;
+use renew_core::config::checks::risks::MOUNT_LESS;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{DangerKind, Reason, dangers};
+use renew_core::decide::plan::{ServiceKey, Step};
+use renew_core::state::{CopyStage, Record};
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::stack::secrets::of_service;
 
 /// Returns the report of what a run would do, and the images that it would pull.
 pub fn preview(scope: RunScope<'_>) -> (ServiceReport, Vec<String>) {

@@ -28,12 +28,12 @@ use super::skipped_rollback::SkippedRollbacks;
 use super::snapshots::data_record;
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, Step, is_change};
-use crate::problem::Problem;
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::state::Record;
+use crate::report::{Outcome, ServiceReport};
+use renew_base::problem::Problem;
+use renew_clients::connections::tracker::Doing;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::{Action, Step, is_change};
+use renew_core::state::Record;
 
 /// A run that has a plan.
 pub struct Progress {

@@ -33,19 +33,19 @@ use super::snapshots::snapshot_need::names;
 use super::targets::Target;
 use super::ties::demands_rollback;
 use super::verify::failure::Failure;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::decide::snapshots::writers::Stays;
-use crate::decide::timing::backoff::CHANGE;
-use crate::problem::{Cause, Problem, Trouble, ask_for_output};
-use crate::reconcile::moved_data::moves;
-use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::targets::waits::way_to_mend;
-use crate::reconcile::verify::Verdict;
-use crate::secrets::hide;
-use crate::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
+use crate::moved_data::moves;
+use crate::observe::engine_outage::{SETTLING, is_up_since};
+use crate::report::{Outcome, ServiceReport};
+use crate::run::targets::waits::way_to_mend;
+use crate::verify::Verdict;
 use forward::GoingForward;
+use renew_base::problem::{Cause, Problem, Trouble, ask_for_output};
+use renew_base::secrets::hide;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_core::decide::snapshots::writers::Stays;
+use renew_core::decide::timing::backoff::CHANGE;
+use renew_core::state::{CopyStage, Forward, Quarantine, Record, ServiceRecord};
 
 /// Number of times that a change is retried as soon as the preflight no longer sees its obstacle.
 /// The limit is for obstacles that appear only once the old container is gone.

@@ -10,13 +10,13 @@ use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use crate::config::Service;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::snapshots::traffic::Traffic;
-use crate::state::runs::compared::Compared;
-use crate::state::{Record, ServiceLock, StateDir};
+use crate::context::Context;
+use crate::snapshots::traffic::Traffic;
 use RunKind::*;
+use renew_base::problem::Problem;
+use renew_core::config::Service;
+use renew_core::state::runs::compared::Compared;
+use renew_core::state::{Record, ServiceLock, StateDir};
 
 /// The service that a run works on, and the kind of run. No step changes it.
 #[derive(Clone, Copy)]
@@ -37,9 +37,9 @@ pub struct RunScope<'a> {
     pub traffic: Option<&'a RefCell<Vec<Traffic>>>,
     /// How the compose services compare with git, as this run or one of its inner runs has last
     /// found. It is stored when the run ends.
-    pub(crate) compared: Option<&'a RefCell<Option<Compared>>>,
+    pub compared: Option<&'a RefCell<Option<Compared>>>,
     /// True if the update window counts as open, since it was when the run began to wait for its turn.
-    pub(crate) is_in_window: bool,
+    pub is_in_window: bool,
 }
 
 /// The purpose of a run.

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use super::scope::RunScope;
-use crate::config::value::choice::OnFailure;
-use crate::decide::failure::after_migration;
-use crate::decide::plan::ServiceKey;
-use crate::stacks::stack::own;
-use crate::state::Record;
+use renew_core::config::value::choice::OnFailure;
+use renew_core::decide::failure::after_migration;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::Record;
+use renew_stacks::stack::own;
 
 /// The compose services that are not rolled back, each with the reason.
 pub type SkippedRollbacks = BTreeMap<ServiceKey, String>;

@@ -52,30 +52,30 @@ use std::sync::Arc;
 
 use self::images::{suppliers, untracked};
 use super::scope::RunScope;
-use crate::config::Service;
-use crate::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
-use crate::decide::needs::{DECLARED, Graph};
-use crate::decide::plan::{
-    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, Waits, plan, refuse_for,
-    ties,
-};
-use crate::decide::quarantine::Released;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::{Observation, observe};
-use crate::reconcile::preflight::exposure::{self, Exposure};
-use crate::reconcile::preflight::window;
-use crate::reconcile::takeover;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::respell::respell;
-use crate::stacks::stack::upgrade::upgrade_record;
-use crate::stacks::stack::{Stacks, policy};
-use crate::state::{OrderStage, Record};
+use crate::observe::{Observation, observe};
+use crate::preflight::exposure::{self, Exposure};
+use crate::preflight::window;
+use crate::takeover;
 use fallback::Fallback;
 use files::lacking_files::{self, LackingFiles};
 use files::{encrypted_env, encrypted_files, git_wins, missing_file, reloading, shared_files};
 use images::{mounted_images, unpulled};
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::Service;
+use renew_core::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
+use renew_core::decide::needs::{DECLARED, Graph};
+use renew_core::decide::plan::{
+    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, Waits, plan, refuse_for,
+    ties,
+};
+use renew_core::decide::quarantine::Released;
+use renew_core::state::{OrderStage, Record};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::stack::desired::read_desired;
+use renew_stacks::stack::respell::respell;
+use renew_stacks::stack::upgrade::upgrade_record;
+use renew_stacks::stack::{Stacks, policy};
 
 /// The most polls that `Target::observe` makes before it gives up. Changed ids of mounted images, a
 /// new wait, the image of that wait and a database in a container each need one more poll.

@@ -29,22 +29,22 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::scope::RunScope;
-use crate::config::value::choice::OnFailure;
-use crate::decide::needs::{Edge, Graph, Keys};
-use crate::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
-use crate::decide::rollback::ChangedServices;
-use crate::decide::snapshots::databases::is_database;
-use crate::decide::version::{VersionChange, name_and_tag};
-use crate::docker::engine::Container;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::observe::images::local_image::claims_of;
-use crate::reconcile::observe::{Observation, mounts};
-use crate::reconcile::preflight::claims::writers::written_in;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::model::sharing;
-use crate::stacks::model::storage::data::{mounted_by, written_by};
-use crate::state::ServiceRecord;
+use crate::observe::images::local_image::claims_of;
+use crate::observe::{Observation, mounts};
+use crate::preflight::claims::writers::written_in;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::Container;
+use renew_core::config::value::choice::OnFailure;
+use renew_core::decide::needs::{Edge, Graph, Keys};
+use renew_core::decide::plan::{Parent, ServiceKey, Shared, is_name_of};
+use renew_core::decide::rollback::ChangedServices;
+use renew_core::decide::snapshots::databases::is_database;
+use renew_core::decide::version::{VersionChange, name_and_tag};
+use renew_core::state::ServiceRecord;
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::sharing;
+use renew_stacks::model::storage::data::{mounted_by, written_by};
 
 /// A compose service before and after a change, as entries of the record (the service's state
 /// file). An empty entry means that it does not exist on that side.

@@ -16,12 +16,12 @@ use super::applied::Applied;
 use super::plan::Plan;
 use super::scope::RunScope;
 use super::sites::overtaking::Overtaker;
-use crate::reconcile::verify::Verdict;
-use crate::state::Record;
-use crate::wait::Resumable;
+use crate::verify::Verdict;
 use at_work::WorkCheck;
 use own_daemon::DaemonCheck;
 use own_url::UrlCheck;
+use renew_clients::wait::Resumable;
+use renew_core::state::Record;
 use sites::SiteCheck;
 use soak::Soak;
 

@@ -11,9 +11,9 @@ use chrono::{DateTime, Utc};
 
 use super::named::StackSite;
 use super::proxies::{Proxies, ProxyEndpoint};
-use crate::decide::sites::{HTTPS_PORT, Lock, Locks, Pace, Precedent, Reply, Site};
-use crate::health::ask_site;
-use crate::state::sites::{Answer, Heard, KnownSite, LastReply, Place};
+use renew_clients::health::ask_site;
+use renew_core::decide::sites::{HTTPS_PORT, Lock, Locks, Pace, Precedent, Reply, Site};
+use renew_core::state::sites::{Answer, Heard, KnownSite, LastReply, Place};
 
 /// One question to a site.
 pub struct Question<'a> {

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::needs::Keys;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::ServiceKey;
-use crate::state::{History, Record, Release, ServiceRecord, StateDir, releases};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{History, Record, Release, ServiceRecord, StateDir, releases};
 
 /// The way back where no release is.
 const REVERT: &str = "`git revert` of its commit undoes a stack that has come or gone";

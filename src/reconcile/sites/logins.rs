@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::named::StackSite;
-use crate::decide::closure::closure;
-use crate::decide::plan::ServiceKey;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::model::network::sites::{labels, named_by};
-use crate::stacks::model::network::traefik::{self, Middleware};
+use renew_core::decide::closure::closure;
+use renew_core::decide::plan::ServiceKey;
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::network::sites::{labels, named_by};
+use renew_stacks::model::network::traefik::{self, Middleware};
 
 /// A compose service of this host.
 pub struct Candidate<'a> {
@@ -139,8 +139,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::decide::sites::Site;
-    use crate::reconcile::sites::named::Source;
+    use crate::sites::named::Source;
+    use renew_core::decide::sites::Site;
 
     /// Names have the form `project/service`, and an empty option defines no middleware. The
     /// project `jail` is contained.

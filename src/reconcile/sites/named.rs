@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::config::stack_settings::{Block, listed_sites};
-use crate::decide::plan::{Lifetime, ServiceKey, StopTool};
-use crate::decide::sites::Site;
-use crate::stacks::model::network::sites::{labels, named_by};
-use crate::stacks::stack::Stack;
-use crate::state::Record;
+use renew_core::config::stack_settings::{Block, listed_sites};
+use renew_core::decide::plan::{Lifetime, ServiceKey, StopTool};
+use renew_core::decide::sites::Site;
+use renew_core::state::Record;
+use renew_stacks::model::network::sites::{labels, named_by};
+use renew_stacks::stack::Stack;
 
 /// A site with the stack that names it.
 #[derive(Debug, Clone)]

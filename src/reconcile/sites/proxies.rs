@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::named::StackSite;
-use crate::clients::Clients;
-use crate::decide::plan::{ServiceKey, StopTool};
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Origin};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::state::sites::Answer;
-use crate::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
-use crate::sys::net::ports::{Port, Protocol};
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::inside::{Holds, OpenSockets, host_sockets};
+use renew_base::sys::net::ports::{Port, Protocol};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::{ServiceKey, StopTool};
+use renew_core::decide::sites::{HTTP_PORT, HTTPS_PORT, Origin};
+use renew_core::state::sites::Answer;
 
 /// The most projects that are listed one by one. For more, one list of the whole host is cheaper.
 const PROJECTS_MAX: usize = 8;

@@ -1,12 +1,12 @@
 //! Warns if a stack defines a router of Traefik that a running container of another stack defines
 //! differently. Traefik then drops both, so a copied stack takes the site of its model down.
 
-use crate::clients::Clients;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, State};
-use crate::problem::{Problem, ROUTER_TAKEN};
-use crate::stacks::model::network::{sites, traefik};
-use crate::stacks::stack::Stack;
+use renew_base::problem::{Problem, ROUTER_TAKEN};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::ServiceKey;
+use renew_stacks::model::network::{sites, traefik};
+use renew_stacks::stack::Stack;
 
 /// Returns a warning for each such router of the selected compose services. The engine is asked
 /// only if they have routers.

@@ -7,17 +7,17 @@
 use std::path::Path;
 
 use super::places::Places;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::databases::is_cache;
-use crate::docker::engine::Container;
-use crate::git::objects::tree;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::storage::data::{Data, is_anonymous, writes, written_by};
-use crate::stacks::stack::Stack;
-use crate::sys::disk::folders;
-use crate::sys::disk::fs::real;
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::folders;
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::Container;
+use renew_clients::git::objects::tree;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::databases::is_cache;
+use renew_stacks::model::storage::data::{Data, is_anonymous, writes, written_by};
+use renew_stacks::stack::Stack;
 
 /// Paths that hold no data of an application, with all below them. People often mount them without
 /// `:ro`.

@@ -15,14 +15,14 @@ use super::data_scan::Part;
 use super::obstacles::MOVE_OR_LEAVE_OUT;
 use super::places::holder;
 use super::users::Users;
-use crate::clients::Clients;
-use crate::problem::{Cause, Problem};
-use crate::state::snapshots::stamp;
-use crate::state::{CopyStage, DataCopy};
-use crate::sys::disk::folders;
-use crate::sys::exec::Job;
-use crate::sys::exec::background::Background;
-use crate::wait::{Halt, Resumable, WaitReason};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::folders;
+use renew_base::sys::exec::Job;
+use renew_base::sys::exec::background::Background;
+use renew_clients::connections::Clients;
+use renew_clients::wait::{Halt, Resumable, WaitReason};
+use renew_core::state::snapshots::stamp;
+use renew_core::state::{CopyStage, DataCopy};
 
 /// The time limit for copying grows with the size of the data, and allows for a disk as slow as a
 /// memory card.

@@ -4,10 +4,10 @@
 
 use super::data_scan::{DataScanner, Listed};
 use super::places::entry_of;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::problem::Problem;
-use crate::state::DataRecord;
+use renew_base::problem::Problem;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::DataRecord;
 
 /// The data of one stack.
 pub struct Cover {

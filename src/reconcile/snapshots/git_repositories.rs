@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::state::Record;
-use crate::sys::time::clock::Clock;
+use renew_base::sys::time::clock::Clock;
+use renew_core::state::Record;
 
 /// The time for the search after a failed change, whose outage lasts meanwhile.
 const IN_OUTAGE_MAX: Duration = Duration::from_millis(500);
@@ -48,7 +48,7 @@ fn has_repository(top: &Path, is_late: &impl Fn() -> bool) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::has_repository;
-    use crate::sys::disk::files::Files;
+    use renew_base::sys::disk::files::Files;
 
     #[test]
     fn a_repository_is_found_at_any_depth_and_an_unfinished_search_has_no_answer() {

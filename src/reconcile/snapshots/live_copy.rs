@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use super::copy::{failed, make_folder};
 use super::data_scan::FILES_MAX;
-use crate::problem::Problem;
-use crate::state::DataCopy;
-use crate::sys::disk::folders::{self, Limit};
-use crate::sys::disk::mirror::{Mirror, Round};
-use crate::sys::threads::cancel::Cancel;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::folders::{self, Limit};
+use renew_base::sys::disk::mirror::{Mirror, Round};
+use renew_base::sys::threads::cancel::Cancel;
+use renew_core::state::DataCopy;
 
 /// The most rounds of catching up. Each has only what was written during the one before.
 const CATCH_UP_ROUNDS_MAX: usize = 3;

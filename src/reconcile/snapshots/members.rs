@@ -13,22 +13,22 @@ use serde_json::Value;
 
 use super::places::folder_of;
 use super::users::Users;
-use crate::decide::needs::{Edge, Graph, Keys};
-use crate::decide::plan::{Desired, ServiceKey, ties};
-use crate::decide::proxy_programs::is_proxy;
-use crate::decide::snapshots::{DataTies, Member, Reach, Role};
-use crate::decide::waves::Condition;
-use crate::docker::engine::{Container, Engine, Inspected, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::mounted_text::mounted_text;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::model::network::{sites, traefik};
-use crate::stacks::model::storage::data::{Data, is_anonymous, reaches, written_by};
-use crate::stacks::model::{Model, hooks};
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::Record;
-use crate::state::snapshots::Writers;
+use crate::observe::Observation;
+use crate::observe::mounted_text::mounted_text;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, Engine, Inspected, State};
+use renew_core::decide::needs::{Edge, Graph, Keys};
+use renew_core::decide::plan::{Desired, ServiceKey, ties};
+use renew_core::decide::proxy_programs::is_proxy;
+use renew_core::decide::snapshots::{DataTies, Member, Reach, Role};
+use renew_core::decide::waves::Condition;
+use renew_core::state::Record;
+use renew_core::state::snapshots::Writers;
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::network::{sites, traefik};
+use renew_stacks::model::storage::data::{Data, is_anonymous, reaches, written_by};
+use renew_stacks::model::{Model, hooks};
+use renew_stacks::stack::{Stacks, declared};
 
 /// The compose services of a service, as a run has them.
 pub struct Members<'a> {

@@ -15,15 +15,15 @@ use std::net::IpAddr;
 
 use super::members::has_run;
 use super::traffic::{Traffic, keep_networks, may_listen};
-use crate::clients::Clients;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::writers::{Contact, Neighbour};
-use crate::docker::engine::{Container, ContainerId, Engine, Inspected};
-use crate::problem::Problem;
-use crate::reconcile::observe::listeners::{provider_of, siblings, socket_mounts};
-use crate::stacks::model::storage::data::{Data, mounted_by, written};
-use crate::sys::net::ports::inside::listens_on_loopback;
+use crate::observe::listeners::{provider_of, siblings, socket_mounts};
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::inside::listens_on_loopback;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Engine, Inspected};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::writers::{Contact, Neighbour};
+use renew_stacks::model::storage::data::{Data, mounted_by, written};
 
 /// The containers of the host, as far as a run knows of them.
 pub struct Neighbourhood<'a> {

@@ -12,22 +12,22 @@ use std::{fmt, io};
 
 use super::users::Users;
 use super::{impossible, places};
-use crate::config::{Mode, Service};
-use crate::decide::snapshots::Method;
-use crate::docker::engine::{Container, State};
-use crate::docker::own_container::require_exchange;
-use crate::git::EntryKind;
-use crate::git::objects::tree;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::storage::data::Data;
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::stack::Stacks;
-use crate::sys::disk::folders;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::follow_links;
-use crate::sys::disk::temp::TempDir;
-use crate::sys::disk::trust::temp_dir;
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::folders;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::follow_links;
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::disk::trust::temp_dir;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::own_container::require_exchange;
+use renew_clients::git::EntryKind;
+use renew_clients::git::objects::tree;
+use renew_core::config::{Mode, Service};
+use renew_core::decide::snapshots::Method;
+use renew_stacks::model::storage::data::Data;
+use renew_stacks::model::storage::mounts::writable;
+use renew_stacks::stack::Stacks;
 
 /// The resolution for data that renew cannot copy.
 pub const LEAVE_OUT: &str = "take it out of snapshot";

@@ -13,18 +13,18 @@ use super::candidates::caches;
 use super::data_scan::{Listed, likely_users};
 use super::members::Members;
 use super::users::Users;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::databases::{Host, is_cache, is_database, is_server};
-use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{DataGroup, DataTies, Method, databases};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::listeners::without_var;
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::storage::data::written_by;
-use crate::sys::disk::fs::real;
+use crate::context::Context;
+use crate::observe::listeners::without_var;
+use crate::observe::orphans::is_stopped_orphan;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::databases::{Host, is_cache, is_database, is_server};
+use renew_core::decide::snapshots::writers::OutsideTie;
+use renew_core::decide::snapshots::{DataGroup, DataTies, Method, databases};
+use renew_stacks::model::storage::data::written_by;
 
 /// The surroundings of one group.
 pub struct Outside<'a> {

@@ -10,25 +10,25 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::impossible;
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::plan::{MountSource, ServiceKey};
-use crate::docker::engine::Engine;
-use crate::git::Git;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::stacks::model::Model;
-use crate::stacks::model::build::{BuildContext, Section};
-use crate::stacks::model::storage::data::Data;
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::stack::Stack;
-use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
-use crate::state::{DataCopy, DataRecord};
-use crate::sys::disk::folders;
-use crate::sys::disk::fs::{real, text_or_empty};
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::sys::sha256::sha256;
-use crate::text::suggest::nearest;
+use crate::context::Context;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::folders;
+use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::sys::sha256::sha256;
+use renew_base::text::suggest::nearest;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Engine;
+use renew_clients::git::Git;
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::{MountSource, ServiceKey};
+use renew_core::state::{DataCopy, DataRecord};
+use renew_stacks::model::Model;
+use renew_stacks::model::build::{BuildContext, Section};
+use renew_stacks::model::storage::data::Data;
+use renew_stacks::model::storage::mounts::writable;
+use renew_stacks::stack::Stack;
+use renew_stacks::stack::working_tree::{TreeStack, in_working_tree};
 
 /// The name of a folder of snapshots.
 const HOLDER: &str = ".renew-data";
@@ -156,7 +156,7 @@ pub fn find(service: &Service, stacks: &[Stack], git: &Git<'_>) -> Result<Places
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
-pub(crate) fn unmounted_entries(
+pub fn unmounted_entries(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,

@@ -10,11 +10,11 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use super::{announce_deletion, delete_unused};
-use crate::reconcile::context::Context;
-use crate::secrets::SecretScope;
-use crate::state::{CopyStage, DataCopy, Probation, Record};
-use crate::sys::disk::folders::device;
-use crate::sys::disk::fs::free_bytes;
+use crate::context::Context;
+use renew_base::secrets::SecretScope;
+use renew_base::sys::disk::folders::device;
+use renew_base::sys::disk::fs::free_bytes;
+use renew_core::state::{CopyStage, DataCopy, Probation, Record};
 
 /// The live snapshots get one part in so many.
 const SHARE: u64 = 4;

@@ -8,13 +8,13 @@
 use std::path::Path;
 
 use super::users::Users;
-use crate::clients::Clients;
-use crate::docker::own_container::require_exchange;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::apply::vacate;
-use crate::state::{CopyStage, DataCopy, Record};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::folders;
+use crate::apply::vacate;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::folders;
+use renew_clients::connections::Clients;
+use renew_clients::docker::own_container::require_exchange;
+use renew_core::state::{CopyStage, DataCopy, Record};
 
 /// Carries out the restore that a stored record orders, and notes the data as set aside.
 ///
@@ -82,7 +82,7 @@ fn failed(why: String, resolution: String) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::{Files, exchange_once};
-    use crate::state::snapshots::tests::snapshot;
+    use crate::snapshots::tests::snapshot;
 
     #[test]
     fn a_repeated_exchange_does_not_bring_the_damaged_data_back() {

@@ -18,13 +18,15 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::decide::needs::Keys;
-use crate::decide::snapshots::writers::Contact;
-use crate::docker::engine::{Container, ContainerId, Engine, Inspected, State, Visit, starts};
-use crate::problem::Problem;
-use crate::sys::net::ports::inside::listening;
-use crate::sys::net::ports::{InnerPorts, Protocol, peers};
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::inside::listening;
+use renew_base::sys::net::ports::{InnerPorts, Protocol, peers};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{
+    Container, ContainerId, Engine, Inspected, State, Visit, starts,
+};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::snapshots::writers::Contact;
 
 /// The time between two polls of a run that waits.
 const INTERVAL: Duration = Duration::from_secs(5);

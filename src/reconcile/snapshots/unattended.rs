@@ -11,15 +11,15 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::members::is_of_release;
-use crate::clients::Clients;
-use crate::decide::plan::Lifetime;
-use crate::decide::served::{Checks, Life};
-use crate::decide::waves::Condition;
-use crate::docker::engine::{Container, Inspected, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::Record;
+use crate::observe::Observation;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, State};
+use renew_core::decide::plan::Lifetime;
+use renew_core::decide::served::{Checks, Life};
+use renew_core::decide::waves::Condition;
+use renew_core::state::Record;
+use renew_stacks::stack::{Stacks, declared};
 
 /// The longest span of writes that a restore sets aside by itself after a kill.
 pub const UNATTENDED_MAX: TimeDelta = TimeDelta::minutes(15);

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::clients::Clients;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, ContainerMount, Engine, State};
-use crate::problem::Problem;
-use crate::stacks::model::storage::data::Data;
-use crate::sys::disk::fs::real;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerMount, Engine, State};
+use renew_core::decide::plan::ServiceKey;
+use renew_stacks::model::storage::data::Data;
 
 /// The containers that mount some data.
 pub struct Users {

@@ -10,15 +10,15 @@ use std::collections::BTreeSet;
 
 use super::old_folder::StartedFrom;
 use super::origin::Origin;
-use crate::config::Service;
-use crate::docker::engine::Container;
-use crate::git::Commit;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::stacks::source::target::may_deploy;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::Record;
-use crate::state::repository::commits;
+use crate::context::Context;
+use renew_base::problem::{Problem, Trouble};
+use renew_clients::docker::engine::Container;
+use renew_clients::git::Commit;
+use renew_core::config::Service;
+use renew_core::state::Record;
+use renew_core::state::repository::commits;
+use renew_stacks::source::target::may_deploy;
+use renew_stacks::stack::{Stack, Stacks};
 
 /// A stack at an earlier commit, with those of its compose services that the target does not run.
 pub struct Dropped {

@@ -15,20 +15,20 @@ use std::collections::BTreeSet;
 
 use super::old_folder::StartedFrom;
 use super::origin::{resolve_at, without_later_files};
-use crate::config::Service;
-use crate::decide::plan::Builder;
-use crate::docker::engine::Image;
-use crate::docker::reference::Reference;
-use crate::git::Commit;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::reconcile::images::tags::marked_lineage;
-use crate::stacks::model::Model;
-use crate::stacks::source::target::may_deploy;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::builds::{Source, Sources};
-use crate::state::repository::commits;
-use crate::state::{BaseImages, BuiltImage, Recipe, Record};
+use crate::context::Context;
+use crate::images::tags::marked_lineage;
+use renew_base::problem::{Problem, Trouble};
+use renew_clients::docker::engine::Image;
+use renew_clients::docker::reference::Reference;
+use renew_clients::git::Commit;
+use renew_core::config::Service;
+use renew_core::decide::plan::Builder;
+use renew_core::state::repository::commits;
+use renew_core::state::{BaseImages, BuiltImage, Recipe, Record};
+use renew_stacks::model::Model;
+use renew_stacks::source::target::may_deploy;
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::builds::{Source, Sources};
 
 /// For each image name that the stacks build, records the image that has this name, unless the
 /// record knows its build already.

@@ -1,8 +1,8 @@
 //! Finds what renew has recorded before about containers that a takeover meets. Changes nothing.
 
 use super::origin::Unrecorded;
-use crate::reconcile::context::Context;
-use crate::state::ServiceRecord;
+use crate::context::Context;
+use renew_core::state::ServiceRecord;
 
 /// Finds an earlier record of the same containers: from before the compose service left git, or
 /// from another service, present or former.

@@ -9,18 +9,18 @@
 use std::collections::BTreeSet;
 
 use super::origin::Unrecorded;
-use crate::decide::plan::{Changes, Desired, ServiceKey};
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::sharing::shared;
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::data::{is_anonymous, reaches, written_by};
-use crate::stacks::stack::Stack;
-use crate::state::containers::stopped_orphans;
-use crate::state::{OrderStage, Record};
-use crate::sys::disk::fs::Stamp;
-use crate::sys::disk::path::is_yaml;
-use crate::text::yaml::Yaml;
+use crate::context::Context;
+use crate::observe::sharing::shared;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::Stamp;
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::yaml::Yaml;
+use renew_core::decide::plan::{Changes, Desired, ServiceKey};
+use renew_core::state::containers::stopped_orphans;
+use renew_core::state::{OrderStage, Record};
+use renew_stacks::model::Model;
+use renew_stacks::model::storage::data::{is_anonymous, reaches, written_by};
+use renew_stacks::stack::Stack;
 
 /// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under
 /// way removes the others.

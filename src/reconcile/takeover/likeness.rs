@@ -10,12 +10,12 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::origin::{Origin, Unrecorded};
-use crate::docker::engine::Inspected;
-use crate::problem::foreign::decrypt::{ciphertexts, is_metadata};
-use crate::stacks::model::network::ports::published;
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{likeness, values};
+use renew_base::problem::foreign::decrypt::{ciphertexts, is_metadata};
+use renew_clients::docker::engine::Inspected;
+use renew_stacks::model::network::ports::published;
+use renew_stacks::model::storage::opened;
+use renew_stacks::model::variables::plain;
+use renew_stacks::model::{likeness, values};
 
 /// Returns true if `origin` declares the compose service, and neither the containers' settings nor
 /// their list of compose files contradicts it.

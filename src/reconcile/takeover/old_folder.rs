@@ -6,11 +6,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::docker::engine::Container;
-use crate::git::{self, Commit};
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::sys::disk::fs::real;
+use crate::context::Context;
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::Container;
+use renew_clients::git::{self, Commit};
 
 /// The time for git to read `HEAD`. It only matters on a network mount that hangs.
 const GIT_DEADLINE: Duration = Duration::from_secs(30);

@@ -10,24 +10,24 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::config::Service;
-use crate::decide::plan::{Changes, DesiredStack, Join, Shared};
-use crate::docker::compose::{Scope, UNVERSIONED};
-use crate::docker::engine::{Container, ContainerMount, Inspected, Shown};
-use crate::git::Commit;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::observe::definition::{Hashes, hashes_of, join};
-use crate::reconcile::observe::read_back;
-use crate::stacks::model::complete::complete;
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::variables;
-use crate::stacks::resolve::env_file::Env;
-use crate::stacks::resolve::plain_files::PlainFiles;
-use crate::stacks::resolve::spec::DEADLINE;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::{Stack, Stacks, bare_version};
-use crate::state::Resolved;
+use crate::context::Context;
+use crate::observe::definition::{Hashes, hashes_of, join};
+use crate::observe::read_back;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::{Scope, UNVERSIONED};
+use renew_clients::docker::engine::{Container, ContainerMount, Inspected, Shown};
+use renew_clients::git::Commit;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Changes, DesiredStack, Join, Shared};
+use renew_core::state::Resolved;
+use renew_stacks::model::complete::complete;
+use renew_stacks::model::storage::opened;
+use renew_stacks::model::variables;
+use renew_stacks::resolve::env_file::Env;
+use renew_stacks::resolve::plain_files::PlainFiles;
+use renew_stacks::resolve::spec::DEADLINE;
+use renew_stacks::stack::desired::read_desired;
+use renew_stacks::stack::{Stack, Stacks, bare_version};
 
 /// A compose service that has containers and no record.
 pub struct Unrecorded {

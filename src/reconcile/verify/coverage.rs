@@ -6,16 +6,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::docker::engine::{Container, Inspected, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::health::waived_checks;
-use crate::reconcile::observe::listeners;
-use crate::stacks::model::network::routes::Routes;
-use crate::stacks::stack::{Stack, Stacks, declared};
-use crate::state::Record;
-use crate::state::containers::health_baseline::Checks;
+use crate::observe::health::waived_checks;
+use crate::observe::listeners;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, State};
+use renew_core::config::Service;
+use renew_core::state::Record;
+use renew_core::state::containers::health_baseline::Checks;
+use renew_stacks::model::network::routes::Routes;
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// A gap in the verification of a compose service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,13 +3,13 @@
 use chrono::TimeDelta;
 
 use super::subject::Subject;
-use crate::clients::Clients;
-use crate::config::value::duration::show;
-use crate::decide::plan::Lifetime;
-use crate::decide::verdict::Sign;
-use crate::docker::engine::{ContainerId, Inspected, has_oom_event, log_tail};
-use crate::problem::foreign::engine::lacks_program;
-use crate::problem::{Cause, Problem, look_at_logs};
+use renew_base::problem::foreign::engine::lacks_program;
+use renew_base::problem::{Cause, Problem, look_at_logs};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, Inspected, has_oom_event, log_tail};
+use renew_core::config::value::duration::show;
+use renew_core::decide::plan::Lifetime;
+use renew_core::decide::verdict::Sign;
 
 /// An earlier kill for lack of memory does not explain a present failure.
 const MEMORY_WITHIN: TimeDelta = TimeDelta::minutes(10);

@@ -19,14 +19,14 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::meter::{Meter, Reading};
-use crate::clients::Clients;
-use crate::decide::closure::closure;
-use crate::decide::plan::ServiceKey;
-use crate::decide::verdict::activity::Work;
-use crate::docker::engine::{Container, ContainerId, State};
-use crate::problem::Problem;
-use crate::stacks::model::storage::data::written_by;
-use crate::sys::net::ports::peers::called;
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::peers::called;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, State};
+use renew_core::decide::closure::closure;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::verdict::activity::Work;
+use renew_stacks::model::storage::data::written_by;
 
 /// The time for which a neighbour must be idle.
 const WINDOW: Duration = Duration::from_secs(5);

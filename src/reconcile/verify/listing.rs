@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, ContainerId, Trail, trail};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId, Trail, trail};
 
 /// The containers of the host.
 #[derive(Clone)]

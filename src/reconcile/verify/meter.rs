@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::decide::verdict::activity::{Work, WorkCounters, is_at_work};
-use crate::docker::engine::{ContainerId, Inspected, usage};
-use crate::problem::Problem;
-use crate::sys::process::processes::{ProcessUsage, Usage, tree_usage};
-use crate::sys::threads::overlap::side_by_side;
+use renew_base::problem::Problem;
+use renew_base::sys::process::processes::{ProcessUsage, Usage, tree_usage};
+use renew_base::sys::threads::overlap::side_by_side;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, Inspected, usage};
+use renew_core::decide::verdict::activity::{Work, WorkCounters, is_at_work};
 
 /// The most processor time that one health check is thought to take. A check that lasts longer is
 /// assumed to spend the rest waiting.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::readiness::ReadinessHistory;
-use crate::decide::verdict::excuse::Excuse;
+use renew_core::decide::verdict::excuse::Excuse;
 
 /// The time between two polls of the neighbours of a container that does not crash meanwhile.
 const INTERVAL: Duration = Duration::from_millis(700);

@@ -32,29 +32,29 @@ use super::idleness::working_for;
 use super::listing::Listing;
 use super::readiness::{self, ReadinessHistory};
 use super::undeclared_needs::Caller;
-use crate::clients::Clients;
-use crate::decide::needs::{Edge, Graph};
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::databases;
-use crate::decide::verdict::RESTARTS_MAX;
-use crate::decide::verdict::excuse::{
+use crate::observe::condition::was_stopped_on_purpose;
+use crate::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
+use crate::observe::health::waived_checks::hide_waived_check;
+use crate::observe::orphans::is_stopped_orphan;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::{StatusText, least_uptime};
+use renew_base::sys::net::ports::inside::listens;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, RestartPolicy, State, signal_times};
+use renew_core::decide::needs::{Edge, Graph};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::databases;
+use renew_core::decide::verdict::RESTARTS_MAX;
+use renew_core::decide::verdict::excuse::{
     ChangeTimes, Excuse, Neighbour, NeighbourState, Relation, excuse,
 };
-use crate::decide::verdict::exits::ExitLog;
-use crate::decide::verdict::readiness::{Origin, Readiness, Signs, Standing, proof};
-use crate::docker::engine::{Container, Inspected, RestartPolicy, State, signal_times};
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::problem::foreign::engine::{StatusText, least_uptime};
-use crate::reconcile::observe::condition::was_stopped_on_purpose;
-use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
-use crate::reconcile::observe::health::waived_checks::hide_waived_check;
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::storage::data::written_by;
-use crate::stacks::stack::own;
-use crate::state::StateDir;
-use crate::state::containers::health_baseline::Checks;
-use crate::sys::net::ports::inside::listens;
+use renew_core::decide::verdict::exits::ExitLog;
+use renew_core::decide::verdict::readiness::{Origin, Readiness, Signs, Standing, proof};
+use renew_core::state::StateDir;
+use renew_core::state::containers::health_baseline::Checks;
+use renew_stacks::model::storage::data::written_by;
+use renew_stacks::stack::own;
 
 /// What is needed to judge the neighbours of one changed compose service: its relations to the
 /// other compose services, and the times of its change.

@@ -9,18 +9,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::clients::Clients;
-use crate::docker::engine::Inspected;
-use crate::problem::Problem;
-use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::observe::health::crash_loop::{USUAL_SOAK, looping};
-use crate::reconcile::observe::listeners::siblings;
-use crate::stacks::model::network::rerouting::Rerouting;
-use crate::stacks::model::network::routes::Routes;
-use crate::state::Listened;
-use crate::state::containers::health_baseline::HealthBaseline;
-use crate::sys::net::ports::InnerPorts;
-use crate::sys::net::ports::inside::{Socket, listening, sockets};
+use crate::observe::health::crash_loop::{USUAL_SOAK, looping};
+use crate::observe::listeners::siblings;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::sys::net::ports::InnerPorts;
+use renew_base::sys::net::ports::inside::{Socket, listening, sockets};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Inspected;
+use renew_core::state::Listened;
+use renew_core::state::containers::health_baseline::HealthBaseline;
+use renew_stacks::model::network::rerouting::Rerouting;
+use renew_stacks::model::network::routes::Routes;
 
 /// The ports that the containers of a compose service owe.
 #[derive(Debug, Clone, Default)]

@@ -10,13 +10,13 @@ use chrono::{DateTime, Utc};
 
 use super::idleness::Idleness;
 use super::listing::Listing;
-use crate::clients::Clients;
-use crate::decide::verdict::readiness::{Check, Ports, Proof, Readiness};
-use crate::docker::engine::{ContainerId, Inspected};
-use crate::problem::Problem;
-use crate::reconcile::observe::listeners::{self, provider_of};
-use crate::state::containers::health_baseline::Endpoints;
-use crate::sys::net::ports::inside::tcp_ports;
+use crate::observe::listeners::{self, provider_of};
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::inside::tcp_ports;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, Inspected};
+use renew_core::decide::verdict::readiness::{Check, Ports, Proof, Readiness};
+use renew_core::state::containers::health_baseline::Endpoints;
 
 /// A container with the time of its start.
 pub(super) type Start = (ContainerId, DateTime<Utc>);

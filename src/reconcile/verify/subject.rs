@@ -12,18 +12,18 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Setting;
 use super::ports::OwedPorts;
-use crate::clients::Clients;
-use crate::decide::needs::Graph;
-use crate::decide::plan::{Action, Lifetime, ServiceKey};
-use crate::decide::verdict::excuse::ChangeTimes;
-use crate::decide::verdict::exits::{DELAY_RESET, Habit};
-use crate::docker::engine::{ContainerId, HealthStatus, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::health::crash_loop::{exits, is_loop};
-use crate::reconcile::observe::health::waived_checks::hide_waived_check;
-use crate::reconcile::observe::{Observation, listeners};
-use crate::state::StateDir;
-use crate::state::containers::health_baseline::{Checks, Endpoints};
+use crate::observe::health::crash_loop::{exits, is_loop};
+use crate::observe::health::waived_checks::hide_waived_check;
+use crate::observe::{Observation, listeners};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, HealthStatus, State};
+use renew_core::decide::needs::Graph;
+use renew_core::decide::plan::{Action, Lifetime, ServiceKey};
+use renew_core::decide::verdict::excuse::ChangeTimes;
+use renew_core::decide::verdict::exits::{DELAY_RESET, Habit};
+use renew_core::state::StateDir;
+use renew_core::state::containers::health_baseline::{Checks, Endpoints};
 
 /// A compose service to verify.
 pub struct Subject {
@@ -84,7 +84,7 @@ pub struct InitialState {
     /// The compose services that worked although they restarted often.
     pub habits: BTreeMap<ServiceKey, Habit>,
     /// The ports and Unix sockets of the `steady` compose services.
-    pub(crate) endpoints: BTreeMap<ServiceKey, Endpoints>,
+    pub endpoints: BTreeMap<ServiceKey, Endpoints>,
 }
 
 impl InitialState {

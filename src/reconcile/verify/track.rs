@@ -29,15 +29,15 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::neighbour_polls::NeighbourPolls;
 use super::neighbours::Neighbours;
 use super::subject::{Subject, Watched};
-use crate::clients::Clients;
-use crate::decide::verdict::excuse::Excuse;
-use crate::decide::verdict::exits::{DELAY_RESET, ExitLog, recovery};
-use crate::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
-use crate::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::condition::was_stopped_on_purpose;
-use crate::reconcile::observe::health::crash_loop::exits;
-use crate::sys::process::processes;
+use crate::observe::condition::was_stopped_on_purpose;
+use crate::observe::health::crash_loop::exits;
+use renew_base::problem::Problem;
+use renew_base::sys::process::processes;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{HealthStatus, Healthcheck, Inspected, State};
+use renew_core::decide::verdict::excuse::Excuse;
+use renew_core::decide::verdict::exits::{DELAY_RESET, ExitLog, recovery};
+use renew_core::decide::verdict::{Period, RESTARTS_MAX, STEADY, Sign, Time};
 
 /// The longest wait for one more health check of a healthy container.
 const NEXT_CHECK_MAX: Duration = Duration::from_mins(5);

@@ -16,14 +16,14 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, Inspected};
-use crate::reconcile::observe::listeners::{provider_of, socket_mounts, without_var};
-use crate::reconcile::observe::mounted_text::mounted_text;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::model::storage::data::{mounted, written_by};
-use crate::state::StateDir;
-use crate::state::containers::health_baseline::Endpoints;
+use crate::observe::listeners::{provider_of, socket_mounts, without_var};
+use crate::observe::mounted_text::mounted_text;
+use renew_clients::docker::engine::{Container, Inspected};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::StateDir;
+use renew_core::state::containers::health_baseline::Endpoints;
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::storage::data::{mounted, written_by};
 
 /// A failing container as a possible client of its neighbours. It lives for one poll, and reads
 /// records and mounted files at most once.

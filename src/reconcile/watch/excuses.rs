@@ -9,21 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::decide::closure::closure;
-use crate::decide::outcome::Outcome;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, Inspected, State, thaw_times};
-use crate::events::{Concern, EventName, OpenProblem};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::condition::was_stopped_on_purpose;
-use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::state::runs::compared::Compared;
-use crate::state::runs::running_change::RunningChange;
-use crate::state::{Record, StateDir};
+use crate::observe::condition::was_stopped_on_purpose;
+use crate::observe::engine_outage::{SETTLING, is_up_since};
+use crate::observe::orphans::is_stopped_orphan;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, State, thaw_times};
+use renew_core::config::Config;
+use renew_core::decide::closure::closure;
+use renew_core::decide::outcome::Outcome;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::events::{Concern, EventName, OpenProblem};
+use renew_core::state::runs::compared::Compared;
+use renew_core::state::runs::running_change::RunningChange;
+use renew_core::state::{Record, StateDir};
+use renew_stacks::model::network::hosts::HostNames;
 
 /// All containers of the host's stacks, and what renew knows of them.
 pub(super) struct Surroundings<'a> {

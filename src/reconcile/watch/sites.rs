@@ -10,27 +10,27 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::excuses::is_of_containers;
-use crate::answers;
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::needs::Keys;
-use crate::decide::next_command::NextCommand;
-use crate::decide::outcome::Outcome;
-use crate::docker::engine::State;
-use crate::events::{self, Lasting, OpenProblem, SiteGroup};
-use crate::problem::Problem;
-use crate::reconcile::observe::health::examination::as_listed;
-use crate::reconcile::report::Report;
-use crate::reconcile::sites::are_checked;
-use crate::reconcile::sites::asking::ask_known;
-use crate::reconcile::sites::changes::is_changing;
-use crate::reconcile::sites::named::{self, StackSite};
-use crate::reconcile::sites::proxies::Proxies;
-use crate::secrets::SecretScope;
-use crate::state::runs::running_change::RunningChange;
-use crate::state::sites::{self, ASK_AGAIN, Heard, KnownSite, KnownSites, Loss};
-use crate::state::{Record, StateDir, pause};
-use crate::sys::threads::overlap::side_by_side;
+use crate::observe::health::examination::as_listed;
+use crate::report::Report;
+use crate::sites::are_checked;
+use crate::sites::asking::ask_known;
+use crate::sites::changes::is_changing;
+use crate::sites::named::{self, StackSite};
+use crate::sites::proxies::Proxies;
+use renew_base::problem::Problem;
+use renew_base::secrets::SecretScope;
+use renew_base::sys::threads::overlap::side_by_side;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::State;
+use renew_core::answers;
+use renew_core::config::{Config, Service};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::outcome::Outcome;
+use renew_core::events::{self, Lasting, OpenProblem, SiteGroup};
+use renew_core::state::runs::running_change::RunningChange;
+use renew_core::state::sites::{self, ASK_AGAIN, Heard, KnownSite, KnownSites, Loss};
+use renew_core::state::{Record, StateDir, pause};
 
 /// One round of requests.
 struct Poll<'a> {
@@ -54,7 +54,7 @@ struct Askable<'a> {
 
 /// Asks the sites of the host that are due. Returns the time until the next look, which costs nothing
 /// if none is due then. A run may have left a miss meanwhile, so that is a minute at most.
-pub(crate) fn watch_sites(clients: &Clients<'_>, config: &Config) -> Duration {
+pub fn watch_sites(clients: &Clients<'_>, config: &Config) -> Duration {
     let mut poll = Poll::new(clients, config);
     let now = poll.now;
     poll.run(config.here(), |_, entry| entry.due_at(now) <= now);

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::decide::next_command::start_advice;
-use crate::events::{self, Concern, EventName, Lasting, OpenProblem};
-use crate::problem::Problem;
-use crate::reconcile::observe::health::{examination::Depth, of_service};
-use crate::state::record::stops::Stop;
-use crate::state::{StateDir, pause};
+use crate::observe::health::{examination::Depth, of_service};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_core::config::Config;
+use renew_core::decide::next_command::start_advice;
+use renew_core::events::{self, Concern, EventName, Lasting, OpenProblem};
+use renew_core::state::record::stops::Stop;
+use renew_core::state::{StateDir, pause};
 
 /// Polls a service for which a run has found a stop, or for which one is `open`. Returns the time at
 /// which the next stop is overdue.

@@ -10,18 +10,18 @@ use std::time::Duration;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::excuses::Surroundings;
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::answers::Health;
-use crate::docker::engine::{Container, Inspected, log_tail};
-use crate::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
-use crate::problem::foreign::engine::StatusText;
-use crate::problem::{Problem, STAYS_UNHEALTHY};
-use crate::reconcile::observe::health::examination::as_listed;
-use crate::reconcile::observe::last_output::evidence;
-use crate::secrets::{self, SecretScope};
-use crate::stacks::stack::secrets::of_cache;
-use crate::state::{Record, StateDir, pause};
+use crate::observe::health::examination::as_listed;
+use crate::observe::last_output::evidence;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::problem::{Problem, STAYS_UNHEALTHY};
+use renew_base::secrets::{self, SecretScope};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, log_tail};
+use renew_core::config::{Config, Service};
+use renew_core::decide::answers::Health;
+use renew_core::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
+use renew_core::state::{Record, StateDir, pause};
+use renew_stacks::stack::secrets::of_cache;
 
 /// The time for which a container may be unhealthy without a notice.
 const PATIENCE: TimeDelta = TimeDelta::minutes(2);

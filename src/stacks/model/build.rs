@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::variables::plain;
-use crate::decide::plan::Builder;
-use crate::maps::IntoMap;
-use crate::sys::disk::path::normal;
+use renew_base::maps::IntoMap;
+use renew_base::sys::disk::path::normal;
+use renew_core::decide::plan::Builder;
 
 /// The name of the part that is the main context.
 pub const CONTEXT: &str = "context";

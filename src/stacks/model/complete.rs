@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{Model, hooks, variables};
-use crate::docker::compose::{Compose, Scope};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::{Compose, Scope};
 
 /// Adds the top-level `models` and the values of variables to the `model` of `scope`, and lets hooks
 /// inherit from their service. Returns compose's warnings about unset variables.

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::dollars::plain;
-use crate::docker::engine::Shown;
+use renew_clients::docker::engine::Shown;
 use sides::{Sides, entries, words};
 
 /// The way in which a key is compared.

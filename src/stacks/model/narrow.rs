@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Model, hooks, referred};
-use crate::decide::closure::closure;
+use renew_core::decide::closure::closure;
 
 impl Model<'_> {
     /// Returns the model with only the networks and volumes that the named services use. Compose

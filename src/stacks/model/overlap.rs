@@ -15,10 +15,10 @@ use super::network::{addresses, hosts};
 use super::storage::mounts::clean;
 use super::variables::plain;
 use super::{Model, sharing};
-use crate::config::DataSharing;
-use crate::decide::plan::{Parent, Shared};
-use crate::docker::engine::Image;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::Image;
+use renew_core::config::DataSharing;
+use renew_core::decide::plan::{Parent, Shared};
 
 /// The keys that can give a container a namespace of the host.
 const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
@@ -27,7 +27,7 @@ const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
 /// puts each into words. This module finds the reasons that lie in the compose file, the image or
 /// the labels. The caller adds those that depend on the change, such as `Handover`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum StopsFirst {
+pub enum StopsFirst {
     Port(String),
     Address(String),
     HostNamespace(&'static str),
@@ -79,7 +79,7 @@ impl fmt::Display for StopsFirst {
 
 /// Finds the first obstacle in the definition of a compose service and in its `image`. Without an
 /// image, only the compose file can show a health check.
-pub(crate) fn obstacle(
+pub fn obstacle(
     model: Model<'_>,
     name: &str,
     image: Option<&Image>,
@@ -99,7 +99,7 @@ pub(crate) fn obstacle(
 
 /// Finds a label of Traefik that differs between the new containers and the `old` ones. Traefik
 /// drops a route that two containers define differently.
-pub(crate) fn changed_route(
+pub fn changed_route(
     declared: &Value,
     image: Option<&Image>,
     old: &BTreeMap<String, String>,
@@ -215,7 +215,7 @@ fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<
 
 /// Warns of each compose service that depends on `name` with `restart: true`. It is recreated after
 /// each overlap, so requests through it fail in spite of `start_first`.
-pub(crate) fn restarted_with(model: Model<'_>, name: &str) -> Vec<Problem> {
+pub fn restarted_with(model: Model<'_>, name: &str) -> Vec<Problem> {
     let restarted = model.services().filter(|(_, it)| it["depends_on"][name]["restart"] == true);
     let warnings = restarted.map(|(other, _)| {
         let message = format!(

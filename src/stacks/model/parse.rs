@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
 
 /// The number of ports of a Linux bridge (`BR_MAX_PORTS` in net/bridge/br_private.h), and so of
 /// containers in a docker network. It bounds the code that compares services pairwise.

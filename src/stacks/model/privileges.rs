@@ -16,9 +16,9 @@ use serde_json::Value;
 
 use super::Model;
 use super::variables::plain;
-use crate::config::value::choice::{Thing, Whole};
-use crate::config::value::privilege::Ask;
-use crate::sys::container::Access;
+use renew_base::sys::container::Access;
+use renew_core::config::value::choice::{Thing, Whole};
+use renew_core::config::value::privilege::Ask;
 
 use tables::{
     DEFAULT_CAPABILITIES, HARMLESS, HOOK_KEYS, LOG_DRIVERS, NAMESPACED_SYSCTLS, SAFE_SECURITY_OPTS,

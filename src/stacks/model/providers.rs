@@ -3,7 +3,7 @@
 //! resolved.
 
 use super::Model;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
 
 /// Refuses a model with such a service, since renew could neither verify it nor roll it back.
 ///

@@ -7,7 +7,7 @@
 
 use serde_json::Value;
 
-use crate::decide::plan::{Parent, Shared, Tie};
+use renew_core::decide::plan::{Parent, Shared, Tie};
 
 /// Lists the ties of a service to other containers, with the strongest tie to each parent first.
 pub fn ties(service: &Value) -> Vec<Tie> {

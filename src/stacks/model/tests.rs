@@ -6,8 +6,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Model, difference};
-use crate::decide::plan::{Lifetime, Parent, Policy, Shared};
-use crate::decide::waves::Condition;
+use renew_core::decide::plan::{Lifetime, Parent, Policy, Shared};
+use renew_core::decide::waves::Condition;
 
 fn shop(web: Value) -> Value {
     json!({

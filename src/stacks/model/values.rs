@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::Model;
-use crate::problem::foreign::decrypt::{ciphertexts, is_document};
+use renew_base::problem::foreign::decrypt::{ciphertexts, is_document};
 
 /// The pointer to the environment in a definition, up to the name of a variable.
 pub const ENVIRONMENT: &str = "/service/environment/";

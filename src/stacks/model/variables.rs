@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use crate::docker::compose::{Compose, Scope, TempFile};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::{Compose, Scope, TempFile};
 
 pub use super::dollars::plain;
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Resolver;
-use crate::git::objects::write_out::write_out;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::git::objects::write_out::write_out;
 
 /// Writes everything at and below `paths` into the new folder `root`.
 ///

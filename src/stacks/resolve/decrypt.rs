@@ -10,15 +10,15 @@ use super::Resolver;
 use super::env_command::SecretCommand;
 use super::env_file::BYTES_MAX;
 use super::secrets::of_env_file;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::docker::compose::TempFile;
-use crate::key_text::KeyText;
-use crate::problem::foreign::decrypt::{expects_other_format, extension_if_sops};
-use crate::problem::{Cause, Problem};
-use crate::secrets;
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::sha256::sha256;
+use renew_base::key_text::KeyText;
+use renew_base::problem::foreign::decrypt::{expects_other_format, extension_if_sops};
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::TempFile;
+use renew_core::config::Service;
 
 /// SHA-256 of the settings that decide what is decrypted, and how. A cached model has this hash,
 /// and is outdated when it changes. Empty if the service has no `decrypt_command`.

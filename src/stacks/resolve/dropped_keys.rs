@@ -1,6 +1,6 @@
 //! Finds keys that the compose files have, and that some versions of compose leave out of the model.
 
-use crate::stacks::model::Model;
+use crate::model::Model;
 
 /// Returns true if the `text` of compose files has a key outside comments.
 pub(super) fn names_key(text: &str, key: &str) -> bool {

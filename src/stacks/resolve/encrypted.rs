@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::problem::foreign::decrypt::ciphertexts;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::{Model, values};
+use crate::model::{Model, values};
+use renew_base::problem::foreign::decrypt::ciphertexts;
+use renew_base::problem::{Cause, Problem};
 
 /// Maps each compose service that would get ciphertext to the files among `texts` which have that
 /// ciphertext. The set is empty if the origin is unknown.

@@ -13,20 +13,20 @@ use super::Resolver;
 use super::decrypt::{ReadBy, decrypt};
 use super::env_file::BYTES_MAX;
 use super::recipe::in_commit;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::git::EntryKind;
-use crate::git::objects::ending;
-use crate::problem::foreign::decrypt::{extension_if_sops, has_mac};
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::storage::opened::{Delivery, FileUse};
-use crate::state::{Resolved, StateDir};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{real, replace, text_or_empty};
-use crate::sys::disk::temp::TempDir;
-use crate::sys::sha256::sha256;
+use crate::model::Model;
+use crate::model::storage::opened;
+use crate::model::storage::opened::{Delivery, FileUse};
+use renew_base::problem::foreign::decrypt::{extension_if_sops, has_mac};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{real, replace, text_or_empty};
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::git::EntryKind;
+use renew_clients::git::objects::ending;
+use renew_core::config::Service;
+use renew_core::state::{Resolved, StateDir};
 
 /// The encrypted files of one resolved stack.
 pub struct EncryptedMounts<'a> {
@@ -186,7 +186,7 @@ impl EncryptedMounts<'_> {
         let new = folder.path().join("plain");
         replace(&new, plain)?;
         Files::OWN.set_mode(&new, mode)?;
-        if crate::sys::env::effective_uid() == 0 {
+        if renew_base::sys::env::effective_uid() == 0 {
             Files::OWN.set_owner(&new, owner.uid(), owner.gid())?;
         }
         Files::OWN.rename(&new, plain_path)?;

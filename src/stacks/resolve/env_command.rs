@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 use super::env_file::{BYTES_MAX, Env, MEANWHILE};
 use super::export::Export;
 use super::{Resolver, kept_output};
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::docker::own_container::require_sight;
-use crate::git::EntryKind;
-use crate::problem::foreign::decrypt::{is_encrypted, lacks_key};
-use crate::problem::{Cause, Problem};
-use crate::sys;
-use crate::sys::container::Access;
-use crate::sys::exec::{Done, ExecError, Exit, Job};
-use crate::text::dotenv::assignments;
+use renew_base::problem::foreign::decrypt::{is_encrypted, lacks_key};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::container::Access;
+use renew_base::sys::exec::{Done, ExecError, Exit, Job};
+use renew_base::text::dotenv::assignments;
+use renew_clients::connections::Clients;
+use renew_clients::docker::own_container::require_sight;
+use renew_clients::git::EntryKind;
+use renew_core::config::Service;
 
 /// The exit code of env(1) and of a shell that do not find a program.
 const NOT_FOUND: i32 = 127;

@@ -11,18 +11,18 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::secrets::of_env_file;
-use crate::clients::Clients;
-use crate::docker::compose::TempFile;
-use crate::docker::engine::Platform;
-use crate::docker::own_container::require_sight;
-use crate::problem::{Cause, Problem, foreign};
-use crate::secrets;
-use crate::sys::container::Access;
-use crate::sys::disk::fs::{Stamp, read_bounded};
-use crate::sys::exec::Cancel;
-use crate::sys::sha256::sha256;
-use crate::sys::time::clock::Clock;
-use crate::text::dotenv::assignments;
+use renew_base::problem::{Cause, Problem, foreign};
+use renew_base::secrets;
+use renew_base::sys::container::Access;
+use renew_base::sys::disk::fs::{Stamp, read_bounded};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::sha256::sha256;
+use renew_base::sys::time::clock::Clock;
+use renew_base::text::dotenv::assignments;
+use renew_clients::connections::Clients;
+use renew_clients::docker::compose::TempFile;
+use renew_clients::docker::engine::Platform;
+use renew_clients::docker::own_container::require_sight;
 
 /// The size limit of an env file.
 pub const BYTES_MAX: u64 = 1 << 20;

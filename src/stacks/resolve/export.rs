@@ -40,25 +40,25 @@ use std::sync::Arc;
 
 use super::env_file::BYTES_MAX;
 use super::spec::StackSpec;
-use crate::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::disk::open_watch::OpenWatch;
-use crate::sys::disk::path::{follow_links, is_yaml};
-use crate::sys::disk::temp::TempDir;
-use crate::sys::threads::overlap::overlap;
 use filtered::Filters;
 use formerly_tracked::HostContent;
 use links::Links;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::disk::open_watch::OpenWatch;
+use renew_base::sys::disk::path::{follow_links, is_yaml};
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::threads::overlap::overlap;
+use renew_clients::git::{self, Commit, EntryKind, Git, Listing, Tracked, TreeEntry};
 use selection::{file_name, is_yaml_or_env};
 use surroundings::Surroundings;
 use trail::Trail;
 
 /// The suffix that marks an executable file in [`Export::mount_ids`]. The mode is no part of a
 /// file's object id, but `chmod +x` alone counts as a change of a mounted file.
-pub const PROGRAM: &str = crate::state::ServiceRecord::PROGRAM;
+pub const PROGRAM: &str = renew_core::state::ServiceRecord::PROGRAM;
 
 /// The files of a commit in a temporary folder, which is removed when this value is dropped.
 pub struct Export {

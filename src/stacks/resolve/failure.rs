@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use super::env_file::Env;
 use super::export::{Export, Opened};
 use super::{encrypted, secrets};
-use crate::docker::compose::TempFile;
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::TempFile;
 
 /// Rewrites an error of compose to name the real files, and hides the values of the env `texts`.
 pub(super) fn explain(

@@ -28,12 +28,12 @@ use std::path::PathBuf;
 
 use super::export::Export;
 use super::spec::StackSpec;
-use crate::git::Commit;
-use crate::git::{self, EntryKind, Git, Listing};
-use crate::key_text::KeyText;
-use crate::state::Footprint;
-use crate::state::{Recipe, Resolved};
-use crate::sys::sha256::sha256;
+use renew_base::key_text::KeyText;
+use renew_base::sys::sha256::sha256;
+use renew_clients::git::Commit;
+use renew_clients::git::{self, EntryKind, Git, Listing};
+use renew_core::state::Footprint;
+use renew_core::state::{Recipe, Resolved};
 
 /// Returns the footprint of the stack that was just resolved in the `export` of `tree`.
 ///

@@ -39,11 +39,11 @@
 //! `included` is separate from all this. It follows `include` in the text of compose files without
 //! running compose, for callers that have no model.
 
-pub(crate) mod included;
+pub mod included;
 
 pub(crate) mod detour;
 pub(crate) mod file_scan;
 mod host_files;
-pub(crate) mod mounted;
+pub mod mounted;
 mod outside_paths;
-pub(crate) mod referenced_files;
+pub mod referenced_files;

@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::Resolver;
-use crate::clients::Clients;
-use crate::clients::process_cache::EnvOutput;
-use crate::config::Service;
-use crate::problem::{Cause, Problem};
-use crate::state::{History, StateDir};
-use crate::sys::disk::path::normal;
-use crate::sys::sha256::sha256;
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::path::normal;
+use renew_base::sys::sha256::sha256;
+use renew_base::sys::threads::mutex::locked;
+use renew_clients::connections::Clients;
+use renew_clients::connections::process_cache::EnvOutput;
+use renew_core::config::Service;
+use renew_core::state::{History, StateDir};
 
 /// Returns the kept output if it is still valid. Otherwise runs the command, and keeps its output.
 pub(super) fn cached_or_run(

@@ -16,16 +16,16 @@ use super::encrypted_mounts::EncryptedMounts;
 use super::env_file::{BYTES_MAX, Env};
 use super::export::{Export, needed};
 use super::spec::StackSpec;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::git::EntryKind;
-use crate::problem::foreign::decrypt::sops_format;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::state::Resolved;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{replace, text_or_empty};
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::sys::disk::temp::TempDir;
+use renew_base::problem::foreign::decrypt::sops_format;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{replace, text_or_empty};
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::sys::disk::temp::TempDir;
+use renew_clients::connections::Clients;
+use renew_clients::git::EntryKind;
+use renew_core::config::Service;
+use renew_core::state::Resolved;
 
 /// The decrypted files of one stack. The export has the ciphertext again when this is dropped.
 pub struct PlainFiles<'a> {

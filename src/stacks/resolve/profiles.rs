@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use crate::sys::disk::fs::read_bounded;
+use renew_base::sys::disk::fs::read_bounded;
 
 /// A larger file is assumed to have profiles.
 const BYTES_MAX: u64 = 1 << 20;

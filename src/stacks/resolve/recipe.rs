@@ -13,19 +13,19 @@ use serde_json::Value;
 use super::export::Export;
 use super::export::selection::FILE_BYTES_MAX;
 use super::inputs::mounted::in_tree;
-use crate::docker::dockerfile::Dockerfile;
-use crate::docker::reference::is_same_name;
-use crate::git::Git;
-use crate::problem::Problem;
-use crate::stacks::model::Model;
-use crate::stacks::model::build::{
+use crate::model::Model;
+use crate::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::storage::opened::Delivery;
-use crate::state::Recipe;
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::sha256::sha256;
+use crate::model::storage::opened;
+use crate::model::storage::opened::Delivery;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::dockerfile::Dockerfile;
+use renew_clients::docker::reference::is_same_name;
+use renew_clients::git::Git;
+use renew_core::state::Recipe;
 
 /// The recipe of each compose service that is built.
 ///

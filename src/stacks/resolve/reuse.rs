@@ -15,21 +15,16 @@ use super::Resolver;
 use super::env_file::Env;
 use super::footprint::{env_names, hash};
 use super::spec::StackSpec;
-use crate::git;
-use crate::problem::Problem;
-use crate::state::cache::footprint;
-use crate::state::cache::footprint::Unchanged;
-use crate::state::{Resolved, StateDir};
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::git;
+use renew_core::state::cache::footprint;
+use renew_core::state::cache::footprint::Unchanged;
+use renew_core::state::{Resolved, StateDir};
 
 /// Saves reading the mounted files again that an `earlier` result for the stack has read. The key
 /// shows that the same files were checked out. A folder keeps its id without its submodules.
-pub(crate) fn reuse_mounts(
-    resolver: &Resolver<'_>,
-    earlier: &Resolved,
-    spec: &StackSpec,
-    env: &Env,
-) {
+pub fn reuse_mounts(resolver: &Resolver<'_>, earlier: &Resolved, spec: &StackSpec, env: &Env) {
     if !resolver.git.follows_submodules() && earlier.key == resolver.key(spec, env) {
         let small = earlier.sources.iter().filter(|(path, _)| !earlier.large.contains(*path));
         resolver.memory.without_pointers.borrow_mut().extend(small.map(|(_, id)| id.clone()));

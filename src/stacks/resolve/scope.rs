@@ -4,12 +4,12 @@
 
 use super::export::Export;
 use super::spec::{StackSpec, env_files};
-use crate::config::VariableFile;
-use crate::docker::compose::{Scope, TempFile};
-use crate::git::{Commit, Git};
-use crate::problem::{Cause, Problem};
-use crate::stacks::source::target::short;
-use crate::state::Resolved;
+use crate::source::target::short;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::compose::{Scope, TempFile};
+use renew_clients::git::{Commit, Git};
+use renew_core::config::VariableFile;
+use renew_core::state::Resolved;
 
 /// Checks that the files of a stack are usable, and returns the arguments for compose.
 pub(super) fn in_export(

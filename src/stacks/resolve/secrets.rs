@@ -2,23 +2,23 @@
 //!
 //! Compose quotes a value that it rejects, and fills values into the resolved model, parts of which
 //! renew shows in messages. So whenever renew reads an env file or resolves a stack, it registers
-//! the values with `crate::secrets`, which does the hiding.
+//! the values with `renew_base::secrets`, which does the hiding.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::problem::foreign::compose::{
+use crate::model::Model;
+use crate::model::dollars::plain;
+use crate::model::privileges::all_asked_paths;
+use renew_base::problem::foreign::compose::{
     IS_LOCKED, IS_UTF16, NO_SUCH_FILE, missing_env_file, missing_file,
 };
-use crate::secrets::{self, Secrets};
-use crate::stacks::model::Model;
-use crate::stacks::model::dollars::plain;
-use crate::stacks::model::privileges::all_asked_paths;
-use crate::sys::disk::path::is_yaml;
-use crate::text::dotenv::assignments;
-use crate::text::yaml::Yaml;
+use renew_base::secrets::{self, Secrets};
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::dotenv::assignments;
+use renew_base::text::yaml::Yaml;
 
 /// The length limit of a variable's name. A line of a key or certificate is longer.
 const NAME_CHARS_MAX: usize = 40;

@@ -4,9 +4,9 @@
 //! that is misspelt, not at the top level, or in an included file. The resolved model has no line
 //! numbers and lacks the blocks that compose drops, so this searches the text. It reads no disk.
 
-use crate::config::stack_settings::KEY;
-use crate::state::record::settings::SettingsPlaces;
-use crate::text::yaml::{Scalar, Yaml, lines};
+use renew_base::text::yaml::{Scalar, Yaml, lines};
+use renew_core::config::stack_settings::KEY;
+use renew_core::state::record::settings::SettingsPlaces;
 
 /// Searches files, given by name and text. Only the stack's own compose files count, not those that
 /// they include or extend. Blocks without effect are listed as `dropped`.

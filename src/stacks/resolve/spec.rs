@@ -6,12 +6,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::{Service, VariableFile};
-use crate::docker::compose::Scope;
-use crate::key_text::KeyText;
-use crate::state::Resolved;
-use crate::sys::disk::fs::{Stamp, read_bounded};
-use crate::sys::sha256::sha256;
+use renew_base::key_text::KeyText;
+use renew_base::sys::disk::fs::{Stamp, read_bounded};
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::compose::Scope;
+use renew_core::config::{Service, VariableFile};
+use renew_core::state::Resolved;
 
 /// The time limit for resolving, which normally takes tens of milliseconds.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ pub struct StackSpec {
     /// The project, when the configuration names it.
     pub project: Option<String>,
     /// The files that feed its variables before `.env`, relative to the root of the working tree.
-    pub(crate) variable_files: Vec<VariableFile>,
+    pub variable_files: Vec<VariableFile>,
 }
 
 impl KeyText for StackSpec {

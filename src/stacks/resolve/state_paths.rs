@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::state_place::{self, StatePlace};
-use crate::git::Git;
-use crate::sys::disk::fs::real;
+use renew_base::sys::disk::fs::real;
+use renew_clients::git::Git;
+use renew_core::config::state_place::{self, StatePlace};
 
 /// The path by which the working tree reaches the state, which no export may have.
 pub(super) fn state_in_tree(git: &Git<'_>, state_dir: &Path) -> PathBuf {

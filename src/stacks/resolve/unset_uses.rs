@@ -15,12 +15,12 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::spec::DEADLINE;
-use crate::docker::compose::{Compose, Scope, TempFile};
-use crate::problem::{Problem, Trouble};
-use crate::stacks::model::{Model, parse, values};
-use crate::state::UnsetVariable;
-use crate::sys::sha256::sha256;
+use crate::model::{Model, parse, values};
 use places::{BlankPlace, StandIns};
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::compose::{Compose, Scope, TempFile};
+use renew_core::state::UnsetVariable;
 
 /// The places of each variable, by compose service.
 type Uses<'n> = BTreeMap<String, BTreeMap<&'n str, Vec<BlankPlace>>>;
@@ -59,7 +59,7 @@ impl UnsetSearch<'_> {
                 found.entry(service.clone()).or_default().push(UnsetVariable {
                     id: sha256(name),
                     label: labels_by_variable[name].clone(),
-                    is_vital: crate::secrets::names_secret(name)
+                    is_vital: renew_base::secrets::names_secret(name)
                         || places.iter().any(|place| place.is_vital),
                     places: places.into_iter().map(|place| place.pointer).collect(),
                 });

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::maps::IntoMap;
-use crate::problem::foreign::compose::unset_variable;
+use renew_base::maps::IntoMap;
+use renew_base::problem::foreign::compose::unset_variable;
 
 /// Maps the variables that compose left blank to the words for them: their name, or a file and
 /// line.
@@ -52,7 +52,7 @@ fn is_compose_file(text: &str) -> bool {
 }
 
 /// The names after `$` and `${`, even in quotes: a missed one could reveal part of a password.
-pub(crate) fn references(line: &str) -> impl Iterator<Item = &str> {
+pub fn references(line: &str) -> impl Iterator<Item = &str> {
     line.split('$').skip(1).map(|after| {
         let after = after.strip_prefix('{').unwrap_or(after);
         let end = after.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');

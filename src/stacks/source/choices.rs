@@ -14,17 +14,19 @@ use std::time::Duration;
 use super::evidence::EngineEvidence;
 use super::open::open;
 use super::outlines::{entry_at, file_at};
-use crate::clients::Clients;
-use crate::config::default_files::{ENV, compose_files_among};
-use crate::config::discover::{Catalogue, Choice, Folder, InGit, NoEvidence, file_in, name_of};
-use crate::config::{Config, tree_top};
-use crate::git::{self, EntryKind, Git, Listing, Move, Tracked};
-use crate::problem::{Problem, Trouble};
-use crate::state::STACKS_MAX;
-use crate::state::StateDir;
-use crate::sys::disk::fs::{Stamp, real};
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::text::dotenv;
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::disk::fs::{Stamp, real};
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::dotenv;
+use renew_clients::connections::Clients;
+use renew_clients::git::{self, EntryKind, Git, Listing, Move, Tracked};
+use renew_core::config::default_files::{ENV, compose_files_among};
+use renew_core::config::discover::{
+    Catalogue, Choice, Folder, InGit, NoEvidence, file_in, name_of,
+};
+use renew_core::config::{Config, tree_top};
+use renew_core::state::STACKS_MAX;
+use renew_core::state::StateDir;
 
 /// The time limit for listing the index in `validate`.
 const GIT_DEADLINE: Duration = Duration::from_secs(60);
@@ -247,7 +249,7 @@ impl ListedTree<'_> {
 /// Lists the stacks of the working tree, with the files that a pass would choose. Asks git and the
 /// engine only about a folder that has an override or a `COMPOSE_FILE`, and does without them if
 /// they fail.
-pub(crate) fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) -> Catalogue {
+pub fn folders_in_working_tree(clients: &Clients<'_>, config: &Config) -> Catalogue {
     let old = config.stored_folders().load().unwrap_or_default();
     let evidence = EngineEvidence::new(clients, config);
     let repository = LazyCell::new(|| {

@@ -4,14 +4,14 @@
 //! renew stores a fingerprint: a hash of the metadata of all that `git status` compares. As long as
 //! the fingerprint is the same, later passes need not run `git status`.
 
-use crate::config::Config;
-use crate::git;
-use crate::git::worktree::fingerprint;
-use crate::git::{Commit, Git, TreePosition};
-use crate::state::StateDir;
-use crate::state::repository::clean_tree::CleanTree;
-use crate::state::repository::{clean_tree, commits, written_files};
-use crate::sys::time::clock::Clock;
+use renew_base::sys::time::clock::Clock;
+use renew_clients::git;
+use renew_clients::git::worktree::fingerprint;
+use renew_clients::git::{Commit, Git, TreePosition};
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::repository::clean_tree::CleanTree;
+use renew_core::state::repository::{clean_tree, commits, written_files};
 
 /// Returns the position of the working tree if it is clean and at the commit that the last pass has
 /// stored, and otherwise `None`. The proof is an unchanged fingerprint (see [`remember`]), or else

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::repository::Repository;
-use crate::clients::Clients;
-use crate::clients::freshness::NoPrograms;
-use crate::git::{self, DOWNLOAD_MAX, Git};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::state::StateDir;
-use crate::state::repository::failed_download;
-use crate::sys::exec::{Exec, SystemExec};
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::exec::{Exec, SystemExec};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::connections::Clients;
+use renew_clients::connections::freshness::NoPrograms;
+use renew_clients::git::{self, DOWNLOAD_MAX, Git};
+use renew_core::state::StateDir;
+use renew_core::state::repository::failed_download;
 
 /// The time for which a pass waits for its download. An ordinary commit arrives well within it.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -92,7 +92,7 @@ fn under_way(remote: &str, branch: &str) -> Problem {
 /// Outside the daemon, waits for a download that the last pass found unfinished. Returns true if
 /// another pass should follow to deploy the commit. Only a command that a person has typed waits
 /// for the download of another process, since runs from cron would pile up.
-pub(crate) fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
+pub fn await_end(clients: &Clients<'_>, state: &StateDir) -> bool {
     let is_own = !clients.download.is_idle();
     // `awaits_download` says that the pass has met an unfinished download, and `skips_backoff` that
     // a person has asked for the pass.

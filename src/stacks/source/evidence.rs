@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::config::discover::{Evidence, name_of};
-use crate::docker::engine::{Container, Engine};
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::follow_links;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::follow_links;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Engine};
+use renew_core::config::Config;
+use renew_core::config::discover::{Evidence, name_of};
+use renew_core::state::StateDir;
 
 /// Answers the questions of `Evidence` from the containers of the host.
 pub(super) struct EngineEvidence<'a> {

@@ -9,16 +9,16 @@ use std::time::Duration;
 use super::download;
 use super::pushed::follows_branch;
 use super::repository::Repository;
-use crate::clients::Clients;
-use crate::clients::freshness::Freshness;
-use crate::clients::remote::RemoteAnswer;
-use crate::config::{Config, Repo};
-use crate::git::{self, Commit, FetchOutcome, Git};
-use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
-use crate::state::repository::commits;
-use crate::sys::disk::lock::Lock;
-use crate::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::connections::Clients;
+use renew_clients::connections::freshness::Freshness;
+use renew_clients::connections::remote::RemoteAnswer;
+use renew_clients::git::{self, Commit, FetchOutcome, Git};
+use renew_clients::wait::{Halt, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use renew_core::config::{Config, Repo};
+use renew_core::state::StateDir;
+use renew_core::state::repository::commits;
 
 /// The result of [`fetch`].
 pub struct Fetched {
@@ -143,7 +143,7 @@ pub fn fetch(
 }
 
 /// Returns true if this is the first pass to use `fetched`, among all passes that share it.
-pub(crate) fn is_new_poll(clients: &Clients<'_>, fetched: &Fetched) -> bool {
+pub fn is_new_poll(clients: &Clients<'_>, fetched: &Fetched) -> bool {
     clients.remote().is_none_or(|(requests, _)| requests.is_first_use(fetched.answered))
 }
 

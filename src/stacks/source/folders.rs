@@ -25,19 +25,19 @@ use super::choices::{Choices, ListedTree};
 use super::evidence::EngineEvidence;
 use super::outlines::{Outlines, file_at};
 use super::target::TargetChoice;
-use crate::clients::Clients;
-use crate::config::discover::{
+use crate::model::storage::data::{Data, is_anonymous, written_by};
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Container;
+use renew_clients::git::{self, EntryKind, Git, Listing};
+use renew_core::config::discover::{
     Catalogue, Departure, Extent, Member, Moved, StackFolder, file_in, name_of,
 };
-use crate::config::{Config, default_files};
-use crate::docker::engine::Container;
-use crate::git::{self, EntryKind, Git, Listing};
-use crate::problem::{Problem, Trouble};
-use crate::stacks::model::storage::data::{Data, is_anonymous, written_by};
-use crate::state::{Record, StateDir};
-use crate::sys::disk::fs::real;
-use crate::sys::disk::lock::Lock;
-use crate::sys::disk::path::{is_yaml, normal};
+use renew_core::config::{Config, default_files};
+use renew_core::state::{Record, StateDir};
 
 /// Whether git could tell which folders were renamed.
 #[derive(Clone, Copy, PartialEq)]

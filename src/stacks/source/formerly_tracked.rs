@@ -11,15 +11,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::config::Config;
-use crate::git::worktree::untracking;
-use crate::git::{Commit, Git, Move};
-use crate::key_text::KeyText;
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::state::repository::formerly_tracked_files;
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::text::yaml::Yaml;
+use renew_base::key_text::KeyText;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::yaml::Yaml;
+use renew_clients::git::worktree::untracking;
+use renew_clients::git::{Commit, Git, Move};
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::repository::formerly_tracked_files;
 
 /// The top-level keys with which a compose file adds to a stack.
 const SECTIONS: [&str; 7] =

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, ContainerMount};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerMount};
 
 /// The services to ask about. An error of the engine is ignored, since it fails their runs.
 pub(super) struct HandStarted<'a> {

@@ -5,16 +5,16 @@
 use std::time::Duration;
 
 use super::validate::clone_check;
-use crate::clients::Clients;
-use crate::config::Config;
-use crate::docker::own_container::{require_namespace, require_same};
-use crate::git::remote::clone::CloneLock;
-use crate::git::{self, CloneSource, CredentialFiles, Git, redact};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::state::StateDir;
-use crate::state::repository::pushed;
-use crate::sys::container::{self, Namespace};
-use crate::sys::env::hostname;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::container::{self, Namespace};
+use renew_base::sys::env::hostname;
+use renew_clients::connections::Clients;
+use renew_clients::docker::own_container::{require_namespace, require_same};
+use renew_clients::git::remote::clone::CloneLock;
+use renew_clients::git::{self, CloneSource, CredentialFiles, Git, redact};
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::repository::pushed;
 
 /// The time for a git command that only reads the repository.
 const LOCAL_DEADLINE: Duration = Duration::from_secs(30);
@@ -151,7 +151,7 @@ fn with_push_hint(config: &Config, problem: Problem) -> Problem {
 }
 
 /// Returns true if the host gets its files only by `renew push`, and has never received any.
-pub(crate) fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool {
+pub fn awaits_first_push(clients: &Clients<'_>, config: &Config) -> bool {
     let (repo, state) = (&config.repo, StateDir::at(&config.state_dir));
     if !config.push.may_start_blank()
         || repo.url.is_some()

@@ -9,13 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::config::discover::{StackFolder, file_in};
-use crate::decide::plan::ServiceKey;
-use crate::git::{EntryKind, Git, Listing, TreeEntry};
-use crate::problem::Problem;
-use crate::state::{Record, ServiceRecord};
-use crate::sys::disk::path::follow_links;
-use crate::text::yaml::Yaml;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::path::follow_links;
+use renew_base::text::yaml::Yaml;
+use renew_clients::git::{EntryKind, Git, Listing, TreeEntry};
+use renew_core::config::discover::{StackFolder, file_in};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{Record, ServiceRecord};
 
 /// A larger compose file is not read.
 const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -13,19 +13,19 @@ use std::sync::Arc;
 use super::hand_started::HandStarted;
 use super::target::{TargetChoice, config_path};
 use super::writable::WritableMounts;
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::ContainerMount;
-use crate::git::worktree::written;
-use crate::git::{Git, Move};
-use crate::maps::IntoMap;
-use crate::stacks::model::inside;
-use crate::stacks::model::sharing::named_parents;
-use crate::state::containers::left_running;
-use crate::state::repository::{formerly_tracked_files, written_files};
-use crate::state::{Record, StateDir, known_services, pause};
-use crate::sys::disk::fs::real;
+use crate::model::inside;
+use crate::model::sharing::named_parents;
+use renew_base::maps::IntoMap;
+use renew_base::sys::disk::fs::real;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::ContainerMount;
+use renew_clients::git::worktree::written;
+use renew_clients::git::{Git, Move};
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::containers::left_running;
+use renew_core::state::repository::{formerly_tracked_files, written_files};
+use renew_core::state::{Record, StateDir, known_services, pause};
 
 /// Says which service owns which path and which compose service.
 ///
@@ -333,7 +333,7 @@ impl Ownership {
     /// The services that own the containers of a compose service. These are the services whose
     /// current release has it. If there are none, they are those that are deploying it for the
     /// first time, or else those that had it before it became an orphan.
-    pub(crate) fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
+    pub fn container_owners(&self, compose_service: &ServiceKey) -> &[String] {
         let owners =
             self.release_owners.get(compose_service).or(self.attempt_owners.get(compose_service));
         owners.or(self.orphan_owners.get(compose_service)).map_or(&[], Vec::as_slice)

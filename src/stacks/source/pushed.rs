@@ -4,13 +4,13 @@
 //! a pushed hotfix. So the push stays the commit to deploy until the branch moves to a commit that
 //! the push does not contain. `push.follow` can restrict a host to one of the two.
 
-use crate::config::{Config, PushFollow, Repo};
-use crate::git::{self, Commit, Git, RemotePreview, TreePosition};
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::state::repository::pushed;
-use crate::state::repository::pushed::PushedCommit;
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::git::{self, Commit, Git, RemotePreview, TreePosition};
+use renew_core::config::{Config, PushFollow, Repo};
+use renew_core::state::StateDir;
+use renew_core::state::repository::pushed;
+use renew_core::state::repository::pushed::PushedCommit;
 
 /// The trigger of a pass that an operator's push started. Such a pass does not fetch: the push has
 /// just done that, and has to work while the remote is down.

@@ -11,17 +11,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::torn::TornFileScan;
-use crate::clients::Clients;
-use crate::git::{self, Git};
-use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::lock::{Lock, LockError};
-use crate::sys::exec::Cancel;
-use crate::sys::process::child_record::ChildRecord;
-use crate::sys::threads::doorbell::Doorbell;
-use crate::sys::time::clock::Clock;
-use crate::wait::{Halt, LockWait, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::lock::{Lock, LockError};
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::process::child_record::ChildRecord;
+use renew_base::sys::threads::doorbell::Doorbell;
+use renew_base::sys::time::clock::Clock;
+use renew_clients::connections::Clients;
+use renew_clients::git::{self, Git};
+use renew_clients::wait::{Halt, LockWait, PAUSE_WITH_DOORBELL, Resumable, WaitReason};
+use renew_core::state::StateDir;
 
 /// Write access to the repository, with locking and repair.
 #[derive(Clone, Copy)]
@@ -43,9 +43,9 @@ pub struct Repository<'a> {
     /// The file that records the running git process.
     pub child_record: &'a Path,
     /// The connections of the pass.
-    pub(crate) clients: &'a Clients<'a>,
+    pub clients: &'a Clients<'a>,
     /// The state directory.
-    pub(crate) state_dir: &'a Path,
+    pub state_dir: &'a Path,
 }
 
 /// The time that the git of a killed run gets after SIGTERM to remove its locks and exit.

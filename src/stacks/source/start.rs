@@ -13,12 +13,13 @@ use super::clean_tree;
 use super::fetch::{self, Fetched};
 use super::pushed::{self, PUSH_TRIGGER};
 use super::repository::Repository;
-use crate::clients::Clients;
-use crate::config::{Config, PushFollow};
-use crate::git::{FetchOutcome, Git, Move, TreePosition, position};
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::connections::Clients;
+use renew_clients::git::worktree::position;
+use renew_clients::git::{FetchOutcome, Git, Move, TreePosition};
+use renew_core::config::{Config, PushFollow};
+use renew_core::state::StateDir;
 
 /// The working tree after the fetch of a pass.
 pub(super) struct Start {

@@ -6,16 +6,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use crate::config::Config;
-use crate::config::state_place::{LINK, StatePlace, TREE_FILE, tree_of};
-use crate::git::{self, Git};
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::{folders, fs};
-use crate::sys::threads::mutex::locked;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::{folders, fs};
+use renew_base::sys::threads::mutex::locked;
+use renew_clients::git::{self, Git};
+use renew_core::config::Config;
+use renew_core::config::state_place::{LINK, StatePlace, TREE_FILE, tree_of};
 
 /// The file that tells a copy of a state from one that has been in use.
-pub(crate) const ARRIVING_FILE: &str = "arriving";
+pub const ARRIVING_FILE: &str = "arriving";
 
 /// Makes the link again if it is missing or wrong, and finishes a move of the state. A tree that
 /// cannot be written goes without.
@@ -23,7 +23,7 @@ pub(crate) const ARRIVING_FILE: &str = "arriving";
 /// # Errors
 /// Fails if a state has appeared in the tree since the configuration was loaded, as on a disk that is
 /// mounted late.
-pub(crate) fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
+pub fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
     static TURN: Mutex<()> = Mutex::new(());
     let state = &config.state_dir;
     let Some(place) = config.state_place.as_ref().filter(|it| it.link != *state) else {
@@ -42,7 +42,7 @@ pub(crate) fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
 }
 
 /// The name that a folder in the place of the link has while it is deleted.
-pub(crate) fn leftover(place: &StatePlace) -> PathBuf {
+pub fn leftover(place: &StatePlace) -> PathBuf {
     place.link.with_file_name(format!("{LINK}~moved"))
 }
 

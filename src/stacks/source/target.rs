@@ -29,17 +29,17 @@ use super::pushed;
 use super::repository::Repository;
 use super::start::{self, Start};
 use super::validate::{CheckedListing, check_commit};
-use crate::clients::Clients;
-use crate::config::{Config, FILE_BYTES_MAX};
-use crate::decide::next_command::NextCommand;
-use crate::git::worktree::comparison::Comparison;
-use crate::git::{self, AllowedSigners, Commit, Git, Move, TreePosition};
-use crate::problem::{Cause, Owner, Problem, Trouble};
-use crate::state::StateDir;
-use crate::state::repository::commits;
-use crate::state::repository::pushed::{PushedCommit, load as load_push};
-use crate::sys::disk::fs::read_bounded;
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::{Cause, Owner, Problem, Trouble};
+use renew_base::sys::disk::fs::read_bounded;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::connections::Clients;
+use renew_clients::git::worktree::comparison::Comparison;
+use renew_clients::git::{self, AllowedSigners, Commit, Git, Move, TreePosition};
+use renew_core::config::{Config, FILE_BYTES_MAX};
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::StateDir;
+use renew_core::state::repository::commits;
+use renew_core::state::repository::pushed::{PushedCommit, load as load_push};
 
 /// The commit that a pass works towards, and how the tree differs from it.
 #[derive(Clone)]
@@ -52,13 +52,13 @@ pub struct TargetChoice {
     pub differences: Option<Arc<Vec<Move>>>,
     /// The tracked files that a container has written, and that stay as they are. `None` until they
     /// have been taken out of `differences`.
-    pub(crate) kept: Option<Arc<Vec<Move>>>,
+    pub kept: Option<Arc<Vec<Move>>>,
     /// The reason why the newest commit was not chosen.
     pub refused: Option<Problem>,
     /// The paths of the target, if validation had to list them.
     pub listing: CheckedListing,
     /// The files that were taken out of git, and stay on the host as untracked files.
-    pub(crate) formerly_tracked: Arc<FormerlyTracked>,
+    pub formerly_tracked: Arc<FormerlyTracked>,
     /// The commit to stay on if the working tree cannot move to the target.
     fallback: Option<Commit>,
 }
@@ -87,7 +87,7 @@ impl TargetChoice {
     }
 
     /// The position and the differences for another pass, unless some file belongs to the host.
-    pub(crate) fn comparison(&self, config: &Config, git: &Git<'_>) -> Option<Comparison> {
+    pub fn comparison(&self, config: &Config, git: &Git<'_>) -> Option<Comparison> {
         let is_plain = self.target == self.position.head
             && self.kept.as_ref()?.is_empty()
             && self.formerly_tracked.leaving.is_empty();

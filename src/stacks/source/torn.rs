@@ -10,16 +10,16 @@ use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::docker::engine::{Container, Inspected};
-use crate::git::{self, Commit, Git, Move};
-use crate::problem::Problem;
-use crate::state::StateDir;
-use crate::state::repository::torn_files;
-use crate::state::repository::torn_files::TornFile;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::lock::Lock;
-use crate::sys::time::marks::host_booted_at;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::time::marks::host_booted_at;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected};
+use renew_clients::git::{self, Commit, Git, Move};
+use renew_core::state::StateDir;
+use renew_core::state::repository::torn_files;
+use renew_core::state::repository::torn_files::TornFile;
 
 /// Searches for containers that have started on torn files, under the repository lock.
 pub(super) struct TornFileScan<'a> {

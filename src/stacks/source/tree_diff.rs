@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 use super::path_owners::Ownership;
 use super::target::{self, TargetChoice};
-use crate::config::Config;
-use crate::git::{self, Git, Move};
-use crate::problem::Problem;
-use crate::state::StateDir;
+use renew_base::problem::Problem;
+use renew_clients::git::{self, Git, Move};
+use renew_core::config::Config;
+use renew_core::state::StateDir;
 use written::WrittenMemory;
 
 /// Compares the working tree with the target. It asks git only if its memory has no answer.

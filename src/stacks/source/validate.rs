@@ -6,11 +6,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::config::Config;
-use crate::git::{self, Commit, EntryKind, Git, Listing};
-use crate::problem::{Cause, Problem};
-use crate::state::StateDir;
-use crate::state::repository::commits;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::git::{self, Commit, EntryKind, Git, Listing};
+use renew_core::config::Config;
+use renew_core::state::StateDir;
+use renew_core::state::repository::commits;
 
 /// The paths of a commit, if validation had to list them.
 pub type CheckedListing = Option<Arc<Listing>>;

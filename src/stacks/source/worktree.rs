@@ -13,7 +13,7 @@
 //! files (tracked, but changed in a writable mount) and *formerly tracked* ones (taken out of git).
 //! Such a file is *contested* if the target has other content for it.
 
-pub(crate) mod going_back;
+pub mod going_back;
 mod local_work;
 mod untracking;
 
@@ -28,12 +28,12 @@ use super::repository::Repository;
 use super::target::{self, TargetChoice, short};
 use super::tree_diff::{DiffMemory, Differences, TreeDiff};
 use super::unmoved::Unmoved;
-use crate::clients::Clients;
-use crate::config::{Config, Service};
-use crate::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
-use crate::problem::{Owner, Problem};
-use crate::state::{Record, StateDir};
-use crate::sys::disk::lock::Lock;
+use renew_base::problem::{Owner, Problem};
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::connections::Clients;
+use renew_clients::git::{self, Commit, Git, Move, Moves, SavedWork, TreePosition};
+use renew_core::config::{Config, Service};
+use renew_core::state::{Record, StateDir};
 
 /// The files of a service that may move to the target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -263,7 +263,7 @@ impl<'a> Worktree<'a> {
     }
 
     /// Selects the `unmoved` paths that cannot move: they are contested, or permission is lacking.
-    pub(crate) fn denied(&self, service: &str, unmoved: &Unmoved) -> Vec<String> {
+    pub fn denied(&self, service: &str, unmoved: &Unmoved) -> Vec<String> {
         let changes = self.diff().moves_for(service);
         let denied = changes.iter().filter(|it| it.cannot_move() && unmoved.0.contains(&it.path));
         denied.map(|change| change.path.clone()).collect()

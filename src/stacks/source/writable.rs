@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::stacks::model::storage::mounts::writable_by;
-use crate::stacks::model::{Model, inside};
-use crate::state::Record;
-use crate::state::repository::written_files::WrittenFiles;
+use crate::model::storage::mounts::writable_by;
+use crate::model::{Model, inside};
+use renew_core::state::Record;
+use renew_core::state::repository::written_files::WrittenFiles;
 
 /// The writable mounts in the working tree. A mount of the whole tree, or of a folder above it,
 /// does not count: backup tools and file managers have such mounts, and every edit would become

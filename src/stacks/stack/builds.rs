@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Stack, Stacks};
-use crate::config::Service;
-use crate::config::value::choice::Whole;
-use crate::config::value::privilege::Ask;
-use crate::decide::plan::{Builder, ServiceKey};
-use crate::docker::reference::is_same_name;
-use crate::key_text::KeyText;
-use crate::stacks::model::build::{Section, Supplier};
-use crate::state::{BuildParts, Recipe};
-use crate::sys::sha256::sha256;
+use crate::model::build::{Section, Supplier};
+use renew_base::key_text::KeyText;
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::reference::is_same_name;
+use renew_core::config::Service;
+use renew_core::config::value::choice::Whole;
+use renew_core::config::value::privilege::Ask;
+use renew_core::decide::plan::{Builder, ServiceKey};
+use renew_core::state::{BuildParts, Recipe};
 
 /// The compose service whose `build:` section makes an image.
 pub struct Source<'s> {

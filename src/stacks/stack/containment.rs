@@ -18,21 +18,21 @@ use std::path::{Component, Path, PathBuf};
 
 use super::Stack;
 use super::providers::containers_of;
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::config::value::choice::{Thing, Whole};
-use crate::config::value::privilege::Ask;
-use crate::decide::plan::{Desired, ServiceKey};
-use crate::docker::engine::ContainerId;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::stacks::model::Model;
-use crate::stacks::model::privileges::asks;
-use crate::stacks::model::storage::data::{Data, reaches};
-use crate::stacks::resolve::inputs::file_scan::Reached;
-use crate::state::{Record, StateDir};
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::{follow_links, normal};
+use crate::model::Model;
+use crate::model::privileges::asks;
+use crate::model::storage::data::{Data, reaches};
+use crate::resolve::inputs::file_scan::Reached;
 use origin::Origin;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::{follow_links, normal};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::ContainerId;
+use renew_core::config::Service;
+use renew_core::config::value::choice::{Thing, Whole};
+use renew_core::config::value::privilege::Ask;
+use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::state::{Record, StateDir};
 
 /// Docker's default socket, with symbolic links resolved.
 const SOCKET: &str = "/run/docker.sock";

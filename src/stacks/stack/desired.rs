@@ -11,15 +11,15 @@ use super::builds::{Sources, asked};
 use super::encrypted_env::encrypted_env_in;
 use super::providers::{made_by, taken_by};
 use super::{Stack, Stacks, own, policy};
-use crate::config::Service;
-use crate::decide::plan::{
+use crate::model::build::Supplier;
+use crate::model::inside;
+use renew_base::sys::disk::fs::real;
+use renew_core::config::Service;
+use renew_core::decide::plan::{
     Blanks, Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans,
     Policy,
 };
-use crate::decide::waves::reachable;
-use crate::stacks::model::build::Supplier;
-use crate::stacks::model::inside;
-use crate::sys::disk::fs::real;
+use renew_core::decide::waves::reachable;
 
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
 /// the result can change when another commit is checked out in the working tree at `top`.

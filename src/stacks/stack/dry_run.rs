@@ -19,26 +19,26 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::settings::{Declaration, DeclaredSettings};
-use crate::config::stack_settings::KEY;
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Service};
-use crate::docker::compose::{Compose, Scope};
-use crate::problem::Cause;
-use crate::problem::foreign::compose::Fault;
-use crate::stacks::model::Model;
-use crate::stacks::model::providers::refuse_providers;
-use crate::stacks::resolve::settings_places;
-use crate::stacks::resolve::spec::scope_in_tree;
-use crate::state::Record;
-use crate::state::record::settings::SettingsPlaces;
+use crate::model::Model;
+use crate::model::providers::refuse_providers;
+use crate::resolve::settings_places;
+use crate::resolve::spec::scope_in_tree;
 use claims::Claims;
 use copy::CloneCopy;
 use reading::{Reading, Rejection};
+use renew_base::problem::Cause;
+use renew_base::problem::foreign::compose::Fault;
+use renew_clients::docker::compose::{Compose, Scope};
+use renew_core::config::stack_settings::KEY;
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, Service};
+use renew_core::state::Record;
+use renew_core::state::record::settings::SettingsPlaces;
 
 const STAND_INS_PREFIX: &str = "checked with stand-ins for ";
 
 /// The check of one clone.
-pub(crate) struct DryRun<'a> {
+pub struct DryRun<'a> {
     pub compose: &'a Compose<'a>,
     pub copy: &'a CloneCopy<'a>,
     /// The folder of the copy that stands for `repo.dir`.
@@ -51,7 +51,7 @@ pub(crate) struct DryRun<'a> {
 
 /// What a dry run has found so far.
 #[derive(Default)]
-pub(crate) struct Findings {
+pub struct Findings {
     pub errors: Vec<Diagnostic>,
     pub warnings: Vec<Diagnostic>,
     /// The files of the copy that belong to a stack.
@@ -278,5 +278,5 @@ fn names_in(model: &Value) -> BTreeSet<String> {
 fn make_public(finding: &mut Diagnostic, reading: &Reading<'_>, copy: &CloneCopy<'_>) {
     finding.file = copy.shown(&finding.file.to_string_lossy()).into();
     finding.message = reading.sources.hide(&copy.shown(&finding.message));
-    finding.hint = finding.hint.as_deref().map(crate::secrets::hide);
+    finding.hint = finding.hint.as_deref().map(renew_base::secrets::hide);
 }

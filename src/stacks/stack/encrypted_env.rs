@@ -5,14 +5,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::Service;
-use crate::config::default_files::{ENCRYPTED_ENV, ENV};
-use crate::problem::foreign::decrypt::{SopsFormat, is_metadata, is_vault, sops_format};
-use crate::problem::{Cause, Problem};
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::text_or_empty;
-use crate::text::dotenv::assignments;
+use crate::resolve::env_file::BYTES_MAX;
+use renew_base::problem::foreign::decrypt::{SopsFormat, is_metadata, is_vault, sops_format};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::text::dotenv::assignments;
+use renew_core::config::Service;
+use renew_core::config::default_files::{ENCRYPTED_ENV, ENV};
 
 /// Returns the sentence for that message, if the `folder` of a stack has such a file. The path in
 /// it is relative to `base`.

@@ -9,12 +9,12 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::Service;
-use crate::config::discover::{Member, file_in};
-use crate::problem::Problem;
-use crate::stacks::resolve::Resolver;
-use crate::state::cache::folder_files::FolderFiles;
-use crate::state::{ServiceLock, StateDir};
+use crate::resolve::Resolver;
+use renew_base::problem::Problem;
+use renew_core::config::Service;
+use renew_core::config::discover::{Member, file_in};
+use renew_core::state::cache::folder_files::FolderFiles;
+use renew_core::state::{ServiceLock, StateDir};
 
 /// The files of each stack, relative to `repo.dir`.
 #[derive(Default)]

@@ -7,9 +7,9 @@
 use serde_json::Value;
 
 use super::Stack;
-use crate::problem::{Cause, Problem};
+use renew_base::problem::{Cause, Problem};
 
-use crate::stacks::model::devices::named_devices;
+use crate::model::devices::named_devices;
 
 /// A key, and the first version of compose that acts on it.
 pub struct NewerKey {

@@ -11,15 +11,15 @@ use std::path::Path;
 use serde_json::json;
 
 use super::Stack;
-use crate::config::Service;
-use crate::decide::plan::{Leaving, ServiceKey};
-use crate::decide::waves::waves;
-use crate::key_text::KeyText;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::stacks::model::Model;
-use crate::stacks::resolve::spec::StackSpec;
-use crate::state::{Resolved, StateDir};
+use crate::model::Model;
+use crate::resolve::spec::StackSpec;
+use renew_base::key_text::KeyText;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Leaving, ServiceKey};
+use renew_core::decide::waves::waves;
+use renew_core::state::{Resolved, StateDir};
 
 /// Returns the empty stacks of a service that is leaving, and the list of what to remove. Returns
 /// `None` for any other service.

@@ -5,13 +5,13 @@
 //! first after all. Changes nothing.
 
 use super::working_tree::in_working_tree;
-use crate::clients::Clients;
-use crate::config::value::choice::UpdateOrder;
-use crate::config::{Config, Service};
-use crate::decide::plan::Lifetime;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::Model;
-use crate::stacks::model::overlap::{StopsFirst, obstacle, restarted_with};
+use crate::model::Model;
+use crate::model::overlap::{StopsFirst, obstacle, restarted_with};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_core::config::value::choice::UpdateOrder;
+use renew_core::config::{Config, Service};
+use renew_core::decide::plan::Lifetime;
 
 /// Warns of each compose service in the working tree that is set to start first and cannot. For one
 /// that can, warns of dependents with `restart: true`, since recreating those interrupts requests
@@ -19,7 +19,7 @@ use crate::stacks::model::overlap::{StopsFirst, obstacle, restarted_with};
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
-pub(crate) fn obstacles_to_overlap(
+pub fn obstacles_to_overlap(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,

@@ -6,13 +6,13 @@
 use std::path::Path;
 
 use super::{Stack, Stacks, declared};
-use crate::config::Service;
-use crate::decide::plan::ServiceKey;
-use crate::docker::compose::Scope;
-use crate::problem::{Cause, Problem};
-use crate::stacks::resolve::spec::scope_in_tree;
-use crate::sys::container::{self, Lifetime, Namespace, OwnContainer};
-use crate::text::sanitize::shell_word;
+use crate::resolve::spec::scope_in_tree;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container::{self, Lifetime, Namespace, OwnContainer};
+use renew_base::text::sanitize::shell_word;
+use renew_clients::docker::compose::Scope;
+use renew_core::config::Service;
+use renew_core::decide::plan::ServiceKey;
 
 /// The compose service of renew's container, if compose has made that.
 pub fn key() -> Option<ServiceKey> {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::config::value::choice;
-use crate::config::{ImageCheck, Service};
-use crate::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
-use crate::stacks::source::worktree::Moving;
+use crate::source::worktree::Moving;
+use renew_core::config::value::choice;
+use renew_core::config::{ImageCheck, Service};
+use renew_core::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
 
 /// Returns the planner's policy for a compose service, with its `per_service` settings applied. The
 /// run's permission to change containers is overruled if the compose service has the mode
@@ -126,7 +126,7 @@ mod tests {
     use std::time::Duration;
 
     use super::parse_pull_policy;
-    use crate::decide::plan::Fetch;
+    use renew_core::decide::plan::Fetch;
 
     #[test]
     fn images_are_fetched_as_compose_means_it() {

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use super::Stack;
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{Model, referred};
+use crate::model::variables::plain;
+use crate::model::{Model, referred};
 
 /// Limit on the container names listed per compose service, since `replicas` is unbounded.
 const NUMBERED_MAX: u32 = 100;

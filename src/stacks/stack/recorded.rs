@@ -11,16 +11,16 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Stack, Stacks};
-use crate::decide::plan::{ServiceKey, Waits};
-use crate::decide::waves::Condition;
-use crate::stacks::model::storage::binds::{binds_of, target_of};
-use crate::stacks::model::storage::mounts::{clean, set_source};
-use crate::stacks::model::values::below;
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{NOT_DEFINITION, SECTIONS};
-use crate::state::{ProjectRecord, Record, ServiceRecord};
-use crate::sys::disk::fs::real;
-use crate::sys::disk::host_path::is_gone;
+use crate::model::storage::binds::{binds_of, target_of};
+use crate::model::storage::mounts::{clean, set_source};
+use crate::model::values::below;
+use crate::model::variables::plain;
+use crate::model::{NOT_DEFINITION, SECTIONS};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::host_path::is_gone;
+use renew_core::decide::plan::{ServiceKey, Waits};
+use renew_core::decide::waves::Condition;
+use renew_core::state::{ProjectRecord, Record, ServiceRecord};
 
 impl Stacks {
     /// Returns a copy in which the compose services that wait have their recorded definitions,
@@ -246,8 +246,8 @@ mod tests {
     use serde_json::json;
 
     use super::overlay;
-    use crate::stacks::model::Model;
-    use crate::state::ServiceRecord;
+    use crate::model::Model;
+    use renew_core::state::ServiceRecord;
 
     #[test]
     fn a_recorded_service_takes_the_place_of_the_declared_one() {

@@ -12,12 +12,12 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{Stack, Stacks};
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::plan::{Renamed, ServiceKey};
-use crate::docker::temporary_name::is_temporary;
-use crate::problem::Problem;
-use crate::state::{Record, Resolved};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::temporary_name::is_temporary;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Renamed, ServiceKey};
+use renew_core::state::{Record, Resolved};
 
 /// Finds the renames: compose services that the record (the service's state file) has in one
 /// project, and that the stacks now declare in another. Returns one entry for each pair of old and

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use super::upgrade::entries;
 use super::{Stack, Stacks};
-use crate::clients::Clients;
-use crate::decide::plan::Desired;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::spelling::{CREATE_HOST_PATH, binds, of_compose_2};
-use crate::stacks::model::{Model, hooks, referred, variables};
-use crate::state::{Record, ServiceRecord};
-use crate::sys::sha256::sha256;
+use crate::model::spelling::{CREATE_HOST_PATH, binds, of_compose_2};
+use crate::model::{Model, hooks, referred, variables};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_core::decide::plan::Desired;
+use renew_core::state::{Record, ServiceRecord};
 
 /// Respells those entries of a record (the service's state file) whose hash differs from that of
 /// the definition in git. A compose service has an entry for its deployed version, and may have

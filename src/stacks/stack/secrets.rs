@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Stack;
-use crate::config::{Config, Service};
-use crate::secrets::Secrets;
-use crate::stacks::model::storage::opened;
-use crate::stacks::model::variables;
-use crate::stacks::resolve::secrets::of_env_file;
-use crate::stacks::resolve::spec::StackSpec;
-use crate::state::StateDir;
-use crate::sys::disk::fs::text_or_empty;
+use crate::model::storage::opened;
+use crate::model::variables;
+use crate::resolve::secrets::of_env_file;
+use crate::resolve::spec::StackSpec;
+use renew_base::secrets::Secrets;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_core::config::{Config, Service};
+use renew_core::state::StateDir;
 
 /// Size limit for an env file or a secret, far above any realistic size.
 const BYTES_MAX: u64 = 1 << 20;

@@ -12,25 +12,25 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::config::stack_settings::{
+use crate::model::Model;
+use crate::model::network::ports;
+use crate::model::storage::mounts::writable;
+use crate::model::variables::plain;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::real;
+use renew_base::text::suggest::nearest;
+use renew_core::config::stack_settings::{
     Block, GIT_WINS, KEY, Origin, SITES, Setting, excluded_from_outdated, listed_files,
     listed_sites,
 };
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Extent, Service};
-use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::Model;
-use crate::stacks::model::network::ports;
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::model::variables::plain;
-use crate::state::Record;
-use crate::state::record::settings::SettingsPlaces;
-use crate::sys::disk::fs::real;
-use crate::text::suggest::nearest;
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, Extent, Service};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::Record;
+use renew_core::state::record::settings::SettingsPlaces;
 
 /// A stack whose settings are read.
-pub(crate) struct Declaration<'a> {
+pub struct Declaration<'a> {
     pub model: &'a Value,
     /// Its first compose file.
     pub file: &'a Path,
@@ -44,7 +44,7 @@ pub(crate) struct Declaration<'a> {
 
 /// The settings of all stacks of a service.
 #[derive(Clone, Default)]
-pub(crate) struct DeclaredSettings {
+pub struct DeclaredSettings {
     /// The `x-renew` blocks that apply, at most one for each stack.
     pub blocks: Vec<Block>,
     /// Each value, with its file and line.
@@ -317,7 +317,7 @@ fn finding(file: &Path, line: usize, path: &str, problem: ValueError) -> Diagnos
 }
 
 /// Returns a hint for a `name` that is not a compose service: a similar name, or else all names.
-pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
+pub fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
     match nearest(&name.to_lowercase(), names.iter().map(String::as_str)) {
         Some(near) => format!("did you mean {near:?}?"),
         None => format!("this stack has {}", Vec::from_iter(names.clone()).join(", ")),
@@ -325,7 +325,7 @@ pub(crate) fn hint_for_name(name: &str, names: &BTreeSet<String>) -> String {
 }
 
 /// Turns a finding, the form that `renew validate` prints, into the problem that a run reports.
-pub(crate) fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
+pub fn problem_of(finding: &Diagnostic, cause: Cause) -> Problem {
     Problem::setup(cause, in_words(finding), finding.hint.as_deref().unwrap_or("correct it in git"))
 }
 

@@ -14,30 +14,30 @@ use super::folders::TargetFiles;
 use super::secrets::of_stack;
 use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::decide::effective_version::Unusable;
-use crate::decide::needs::Graph;
-use crate::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
-use crate::decide::waves::Dependencies;
-use crate::key_text::KeyText;
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::stacks::model::difference;
-use crate::stacks::model::storage::data::{Data, written_at};
-use crate::stacks::model::storage::mounts::writable;
-use crate::stacks::model::storage::opened;
-use crate::stacks::resolve::Resolver;
-use crate::stacks::resolve::decrypt::settings_hash;
-use crate::stacks::resolve::env_command::env_of;
-use crate::stacks::resolve::env_file::Env;
-use crate::stacks::resolve::plain_files::PlainFiles;
-use crate::stacks::resolve::reuse::{is_current, reuse_mounts};
-use crate::stacks::resolve::spec::StackSpec;
-use crate::stacks::source::tree_diff::written::inputs_of_compose;
-use crate::stacks::source::worktree::UsedPaths;
-use crate::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
-use crate::sys::sha256::sha256;
+use crate::model::difference;
+use crate::model::storage::data::{Data, written_at};
+use crate::model::storage::mounts::writable;
+use crate::model::storage::opened;
+use crate::resolve::Resolver;
+use crate::resolve::decrypt::settings_hash;
+use crate::resolve::env_command::env_of;
+use crate::resolve::env_file::Env;
+use crate::resolve::plain_files::PlainFiles;
+use crate::resolve::reuse::{is_current, reuse_mounts};
+use crate::resolve::spec::StackSpec;
+use crate::source::tree_diff::written::inputs_of_compose;
+use crate::source::worktree::UsedPaths;
+use renew_base::key_text::KeyText;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_core::config::Service;
+use renew_core::decide::effective_version::Unusable;
+use renew_core::decide::needs::Graph;
+use renew_core::decide::plan::{Leaving, Memory, MountSource, Renamed, ServiceKey};
+use renew_core::decide::waves::Dependencies;
+use renew_core::state::{Record, Resolved, ServiceLock, ServiceRecord, StateDir};
 
 /// All stacks of a service.
 pub struct Stacks {
@@ -56,7 +56,7 @@ pub struct Stacks {
     /// Set if the service is to be taken down.
     pub leaving: Option<Leaving>,
     /// The settings in the compose files, if the target has usable stacks.
-    pub(crate) settings: Option<DeclaredSettings>,
+    pub settings: Option<DeclaredSettings>,
 }
 
 impl Stacks {
@@ -195,7 +195,9 @@ impl Stacks {
     /// Registers the secrets of the stacks for redaction. Reads repository files below `read_root`,
     /// so that an export can stand in for the working tree.
     pub fn keep_secret(&self, top: &Path, read_root: &Path) {
-        self.list.iter().for_each(|stack| crate::secrets::know(of_stack(stack, top, read_root)));
+        self.list
+            .iter()
+            .for_each(|stack| renew_base::secrets::know(of_stack(stack, top, read_root)));
     }
 
     /// Converts a service's record into the planner's view of what was deployed (`Memory`), with a
@@ -288,7 +290,7 @@ impl Stacks {
     }
 
     /// The dependencies between compose services, as a graph.
-    pub(crate) fn dependencies(&self) -> Graph {
+    pub fn dependencies(&self) -> Graph {
         Graph::new(&self.depends_on())
     }
 
@@ -330,7 +332,7 @@ impl Stacks {
 
     /// Says what keeps the target from being used: its `x-renew` settings, the secret env file or
     /// the stack itself. `None` if nothing does.
-    pub(crate) fn unusable(&self) -> Option<Unusable> {
+    pub fn unusable(&self) -> Option<Unusable> {
         if self.resolve_error.as_ref()?.cause == Cause::StackSettings {
             return Some(Unusable::Settings);
         }

@@ -11,13 +11,13 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{Stack, Stacks};
-use crate::decide::plan::Desired;
-use crate::stacks::model::variables;
-use crate::stacks::resolve::export::PROGRAM;
-use crate::stacks::resolve::spec::inputs;
-use crate::state::{Record, ServiceRecord};
-use crate::sys::disk::fs::Stamp;
-use crate::sys::sha256::sha256;
+use crate::model::variables;
+use crate::resolve::export::PROGRAM;
+use crate::resolve::spec::inputs;
+use renew_base::sys::disk::fs::Stamp;
+use renew_base::sys::sha256::sha256;
+use renew_core::decide::plan::Desired;
+use renew_core::state::{Record, ServiceRecord};
 
 /// A compose service as this version of renew describes it.
 #[derive(Debug, Clone, Copy)]
@@ -176,8 +176,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{PresentService, complete, sha256};
-    use crate::decide::plan::ServiceKey;
-    use crate::state::{Record, ServiceRecord};
+    use renew_core::decide::plan::ServiceKey;
+    use renew_core::state::{Record, ServiceRecord};
 
     fn files(list: &[(&str, &str)]) -> BTreeMap<String, String> {
         list.iter().map(|(path, oid)| ((*path).to_owned(), (*oid).to_owned())).collect()

@@ -8,23 +8,23 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::settings::{Declaration, DeclaredSettings};
-use crate::clients::Clients;
-use crate::config::stack_settings::KEY;
-use crate::config::{Config, Service, tree_top};
-use crate::git::Tracked;
-use crate::git::objects::tracked;
-use crate::problem::Problem;
-use crate::stacks::model::Model;
-use crate::stacks::model::privileges::all_asked_paths;
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::stacks::resolve::inputs::file_scan::{Authors, FileScan, NamedFiles, Reached};
-use crate::stacks::resolve::inputs::included::with_included;
-use crate::stacks::resolve::settings_places;
-use crate::stacks::resolve::spec::{DEADLINE, scope_in_tree};
-use crate::stacks::source::open::open;
-use crate::state::StateDir;
-use crate::sys;
-use crate::sys::disk::fs::{real, text_or_empty};
+use crate::model::Model;
+use crate::model::privileges::all_asked_paths;
+use crate::resolve::env_file::BYTES_MAX;
+use crate::resolve::inputs::file_scan::{Authors, FileScan, NamedFiles, Reached};
+use crate::resolve::inputs::included::with_included;
+use crate::resolve::settings_places;
+use crate::resolve::spec::{DEADLINE, scope_in_tree};
+use crate::source::open::open;
+use renew_base::problem::Problem;
+use renew_base::sys;
+use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_clients::connections::Clients;
+use renew_clients::git::Tracked;
+use renew_clients::git::objects::tracked;
+use renew_core::config::stack_settings::KEY;
+use renew_core::config::{Config, Service, tree_top};
+use renew_core::state::StateDir;
 
 /// The advice that is shown if compose rejects a stack which may need its encrypted files.
 const NOT_DECRYPTED: &str = "`renew validate` decrypts nothing; `renew plan` shows what is refused";
@@ -63,7 +63,7 @@ pub fn in_working_tree(
 ///
 /// # Errors
 /// Fails if compose is missing or cannot resolve a stack.
-pub(crate) fn without_reach(
+pub fn without_reach(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,
@@ -106,7 +106,7 @@ fn resolve(
 
 /// The paths of the host that a service uses.
 #[derive(Default)]
-pub(crate) struct HostPaths {
+pub struct HostPaths {
     /// The files that compose reads.
     pub inputs: BTreeSet<PathBuf>,
     /// The paths that its stacks mount or build from.
@@ -119,7 +119,7 @@ pub(crate) struct HostPaths {
 ///
 /// # Errors
 /// Fails if compose is missing.
-pub(crate) fn host_paths(
+pub fn host_paths(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,
@@ -187,7 +187,7 @@ fn with_untracked(named: NamedFiles, top: &Path, tracked: Option<&Tracked>) -> R
 ///
 /// # Errors
 /// Fails if compose is missing or cannot read a block.
-pub(crate) fn settings_in_working_tree(
+pub fn settings_in_working_tree(
     clients: &Clients<'_>,
     config: &Config,
     service: &Service,

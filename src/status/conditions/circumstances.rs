@@ -1,7 +1,7 @@
 //! What the finder of a condition knows of the host as a whole.
 
-use crate::problem::Problem;
 use crate::status::host::HostStatus;
+use renew_base::problem::Problem;
 
 pub(super) struct Circumstances<'a> {
     pub status: &'a HostStatus,

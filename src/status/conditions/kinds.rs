@@ -2,14 +2,14 @@
 
 use super::circumstances::Circumstances;
 use super::{of_containers, of_host, of_runs, of_stacks};
-use crate::decide::next_command::NextCommand;
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
 use Finder::{Host, Parts, Service, Stored};
+use renew_core::decide::next_command::NextCommand;
 
 /// How soon a person should look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub enum Urgency {
     /// Some state cannot be read, so anything may be wrong.
     Unknown,
     /// It needs a human.
@@ -50,7 +50,7 @@ macro_rules! kinds {
     ($($kind:ident: $urgency:ident, $finder:expr $(, $next_command:ident)?;)+) => {
         /// The kind of a condition. The public `reason` can be finer, such as the cause of a failure.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub(crate) enum Kind { $($kind,)+ }
+        pub enum Kind { $($kind,)+ }
 
         pub(super) const TABLE: &[Row] = &[$(Row {
             kind: Kind::$kind,

@@ -4,17 +4,17 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::circumstances::Circumstances;
-use crate::answers::{ComposeAnswer, Incident, IncidentKind};
-use crate::decide::answers::Health;
-use crate::decide::next_command::start_advice;
-use crate::decide::plan::StopTool;
-use crate::events::{Lasting, OpenProblem};
-use crate::state::StoredKey::Known;
-use crate::state::record::stops::Stop;
-use crate::state::{LeftDown, Record};
 use crate::status::attention::Attention;
 use crate::status::host::HostStatus;
 use crate::status::service::ServiceStatus;
+use renew_core::answers::{ComposeAnswer, Incident, IncidentKind};
+use renew_core::decide::answers::Health;
+use renew_core::decide::next_command::start_advice;
+use renew_core::decide::plan::StopTool;
+use renew_core::events::{Lasting, OpenProblem};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::record::stops::Stop;
+use renew_core::state::{LeftDown, Record};
 
 /// A backup that keeps a container stopped for longer has probably died.
 const BACKUP_MAX: TimeDelta = TimeDelta::hours(6);

@@ -1,10 +1,10 @@
 //! The conditions of the host as a whole.
 
 use super::circumstances::Circumstances;
-use crate::decide::outcome::Outcome;
-use crate::problem::Cause;
-use crate::state::StoredKey::Known;
 use crate::status::attention::Attention;
+use renew_base::problem::Cause;
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::StoredKey::Known;
 
 pub(super) fn unreadable(at: &Circumstances<'_>) -> Vec<Attention> {
     at.status.problems.iter().cloned().map(Attention::from).collect()

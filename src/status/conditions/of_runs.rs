@@ -4,17 +4,17 @@ use chrono::{DateTime, Local, Utc};
 
 use super::circumstances::Circumstances;
 use super::of_containers::is_known_to_run;
-use crate::decide::answers::WaitsFor;
-use crate::decide::next_command::NextCommand;
-use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{Reason, ServiceKey};
-use crate::problem::{Cause, SITE_LOST};
-use crate::state::StoredKey::Known;
-use crate::state::history::{RunStatus, Sighting};
-use crate::state::sites as known_sites;
-use crate::state::{OrderStage, Pause};
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
+use renew_base::problem::{Cause, SITE_LOST};
+use renew_core::decide::answers::WaitsFor;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::outcome::{Gate, Outcome};
+use renew_core::decide::plan::{Reason, ServiceKey};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::{RunStatus, Sighting};
+use renew_core::state::sites as known_sites;
+use renew_core::state::{OrderStage, Pause};
 
 pub(super) fn overdue(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     Some(Attention::from_stored(Some(&service.name), service.overdue.clone()?))

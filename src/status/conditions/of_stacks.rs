@@ -1,13 +1,13 @@
 //! The conditions that follow from what the stacks of a service declare.
 
 use super::circumstances::Circumstances;
-use crate::config::checks::risks;
-use crate::decide::next_command::NextCommand;
-use crate::problem::Cause;
-use crate::state::history::UncheckedImage;
-use crate::state::runs::compared::remove_orphan;
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
+use renew_base::problem::Cause;
+use renew_core::config::checks::risks;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::state::history::UncheckedImage;
+use renew_core::state::runs::compared::remove_orphan;
 
 /// Describes the images whose tags could not be checked, grouped by cause.
 pub(super) fn unasked(service: &ServiceStatus, _: &Circumstances<'_>) -> Vec<Attention> {

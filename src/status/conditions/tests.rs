@@ -10,15 +10,15 @@ use super::Kind::{self, *};
 use super::Urgency::{self, CanWait, Decision, Intended, Shown, Unknown, Urgent, Warning};
 use super::kinds::{Finder, TABLE};
 use super::{Attention, Conditions, HostStatus};
-use crate::answers::{Incident, IncidentKind, ServiceSight};
-use crate::decide::answers::{Health, WaitsFor};
-use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, Problem};
-use crate::state::history::{ProblemSince, Sighting};
-use crate::state::repository::head::Head;
-use crate::state::runs::compared::Position;
-use crate::state::{Pause, Record};
 use crate::status::{Live, ServiceStatus};
+use renew_base::problem::{Cause, Problem};
+use renew_core::answers::{Incident, IncidentKind, ServiceSight};
+use renew_core::decide::answers::{Health, WaitsFor};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::history::{ProblemSince, Sighting};
+use renew_core::state::repository::head::Head;
+use renew_core::state::runs::compared::Position;
+use renew_core::state::{Pause, Record};
 
 const RELEASED: &str = include_str!("../../../tests/golden/service-record-v1.json");
 const ORDERED: &str = include_str!("../../../tests/golden/service-record-v1-order.json");
@@ -66,7 +66,7 @@ const CASES: &[Case] = &[
     (|it| {
         it.last(json!({ "result": "refused" }));
         it.shop().record.accepted.insert("a danger".to_owned());
-        it.shop().answers.put(web(), Position::waits(WaitsFor::NextRun));
+        it.shop().answers.positions.insert(web(), Some(Position::waits(WaitsFor::NextRun)));
     }, &[(Accepted, Urgent)]),
     (|it| it.shop().record.approvals.request = of(json!({ "id": "1", "changes": ["web"] })),
         &[(Approval, Decision)]),
@@ -104,7 +104,7 @@ const CASES: &[Case] = &[
     }, &[(Pass, Urgent)]),
     (|it| {
         it.shop().answers.head = Some(Arc::new(Head::default()));
-        it.shop().answers.put(web(), Position::waits(WaitsFor::Recreate));
+        it.shop().answers.positions.insert(web(), Some(Position::waits(WaitsFor::Recreate)));
     }, &[(StuckCommit, Shown)]),
 ];
 
@@ -177,7 +177,7 @@ impl Host {
         for project in shop.record.projects.values_mut() {
             project.services.retain(|name, _| *name == web().service);
         }
-        shop.answers.put(web(), Position::Matches);
+        shop.answers.positions.insert(web(), Some(Position::Matches));
         let health = [(web(), Health::Healthy)].into();
         shop.answers.sight = Some(ServiceSight { health, ..ServiceSight::default() });
         let at = DateTime::UNIX_EPOCH + TimeDelta::days(1);

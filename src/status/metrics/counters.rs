@@ -6,9 +6,9 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::exposition::Exposition;
-use crate::config::Config;
-use crate::decide::named::named_enum;
-use crate::decide::outcome::Outcome;
+use renew_core::config::Config;
+use renew_core::decide::outcome::Outcome;
+use renew_core::named_enum;
 
 named_enum! {
     /// The fate of a webhook delivery, or of another request that the listener refused.

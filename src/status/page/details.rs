@@ -6,17 +6,17 @@ use super::markup::{
     Aside, anchor, commit, escape, in_the_past, link, term, with_code, with_commands,
 };
 use super::tone::badges;
-use crate::config::Service;
-use crate::decide::plan::Reason;
-use crate::decide::timing::window::{Opening, opening};
-use crate::state::DataCopy;
-use crate::state::StoredKey::Known;
-use crate::state::history::{ContainerEvidence, HistoryEntry, PastAction};
-use crate::state::runs::compared::Position;
 use crate::status::time::{ago, ahead, minute, took};
 use crate::status::{HostStatus, ServiceStatus};
-use crate::text::sanitize::short_id;
-use crate::text::size::bytes;
+use renew_base::text::sanitize::short_id;
+use renew_base::text::size::bytes;
+use renew_core::config::Service;
+use renew_core::decide::plan::Reason;
+use renew_core::decide::timing::window::{Opening, opening};
+use renew_core::state::DataCopy;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::{ContainerEvidence, HistoryEntry, PastAction};
+use renew_core::state::runs::compared::Position;
 
 /// The changes before the last one that a row lists.
 const EARLIER_MAX: usize = 4;

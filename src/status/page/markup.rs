@@ -1,11 +1,11 @@
 //! Turns text into HTML. Every text of the page passes through [`escape`].
 
-use crate::config::{Config, hints};
-use crate::decide::version::is_releases;
-use crate::secrets::hide;
 use crate::status::conditions::{Condition, Conditions, Urgency};
 use crate::status::time::localize;
-use crate::text::sanitize::{one_line, short_id};
+use renew_base::secrets::hide;
+use renew_base::text::sanitize::{one_line, short_id};
+use renew_core::config::{Config, hints};
+use renew_core::decide::version::is_releases;
 
 /// Marks up the texts that stand beside the cards, which have the next commands.
 #[derive(Clone, Copy)]

@@ -2,11 +2,11 @@
 
 use super::markup::{Aside, escape};
 use super::{details, tone};
-use crate::answers::ServiceAnswers;
-use crate::decide::answers::AgainstGit;
-use crate::state::runs::running_change::RunningChange;
 use crate::status::ServiceStatus;
 use crate::status::time::{ago, rounded};
+use renew_core::answers::ServiceAnswers;
+use renew_core::decide::answers::AgainstGit;
+use renew_core::state::runs::running_change::RunningChange;
 
 /// The most changes in the strip of a row.
 const STRIP_MAX: usize = 10;

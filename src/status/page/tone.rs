@@ -1,9 +1,9 @@
 //! The CSS class for each answer.
 
-use crate::decide::answers::{AgainstGit, CommitResult, Health};
-use crate::decide::outcome::Outcome;
-use crate::state::StoredKey::Known;
-use crate::state::history::HistoryEntry;
+use renew_core::decide::answers::{AgainstGit, CommitResult, Health};
+use renew_core::decide::outcome::Outcome;
+use renew_core::state::StoredKey::Known;
+use renew_core::state::history::HistoryEntry;
 
 /// Both answers, each in its colour.
 pub(super) fn badges(git: AgainstGit, health: Health) -> String {

@@ -252,7 +252,7 @@ fn a_corrupt_record_is_set_aside_and_restarts_nothing() {
         text[at] = if text[at] == b'7' { b'8' } else { b'7' };
         text
     };
-    // The tests in src/state/storage/checksum.rs cover a change of every single byte.
+    // The tests in src/core/state/storage/checksum.rs cover a change of every single byte.
     let mut texts = vec![Vec::new(), whole[..1].to_vec(), whole[..half].to_vec(), vec![0; half]];
     texts.extend([
         whole[..whole.len() - 2].to_vec(),

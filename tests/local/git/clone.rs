@@ -5,16 +5,16 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::{self, CloneSource, CredentialFiles};
-use renew::problem::Problem;
-use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
+use renew_base::problem::Problem;
+use renew_base::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
+use renew_clients::git::{self, CloneSource, CredentialFiles};
 
 use crate::git::fixture::{World, snapshot, write};
 
 fn clone(world: &World, dir: &Path, exec: &dyn Exec, branch: &str) -> Result<(), Problem> {
     let url = world.remote.display().to_string();
     let source = CloneSource { url: &url, remote: "origin", branch };
-    git::clone::create(
+    git::remote::clone::create(
         &source,
         dir,
         &CredentialFiles::default(),
@@ -46,8 +46,11 @@ fn a_missing_tree_is_cloned() {
     assert!(refs.contains("refs/remotes/origin/main") && !refs.contains("other"), "{refs}");
     assert!(!refs.contains("tags"), "{refs}");
     let git = world.open_at(&dir);
-    git::fetch::remote_branch(&git, "origin", "main").unwrap();
-    assert_eq!(git::position::read(&git, "origin", "main").unwrap().branch, "refs/heads/main");
+    git::remote::fetch::remote_branch(&git, "origin", "main").unwrap();
+    assert_eq!(
+        git::worktree::position::read(&git, "origin", "main").unwrap().branch,
+        "refs/heads/main"
+    );
 }
 
 #[test]
@@ -75,8 +78,8 @@ fn a_conflicting_file_is_reported_and_kept() {
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "mine");
     fs::remove_file(dir.join("a")).unwrap();
     let git = world.open_at(&dir);
-    let position = git::position::read(&git, "origin", "main").unwrap();
-    let missing = git::differences::list(&git, &position.head).unwrap();
+    let position = git::worktree::position::read(&git, "origin", "main").unwrap();
+    let missing = git::worktree::differences::list(&git, &position.head).unwrap();
     assert_eq!(missing.len(), 2, "the next run brings them");
 }
 
@@ -99,7 +102,7 @@ fn a_failed_clone_leaves_nothing() {
     assert_eq!(clone(&world, &dir, &world.exec, "gone").unwrap_err().cause.key(), "no_such_branch");
     let nowhere = CloneSource { url: "/no/such/repository", remote: "origin", branch: "main" };
     let limit = Duration::from_secs(60);
-    let said = git::clone::create(
+    let said = git::remote::clone::create(
         &nowhere,
         &dir,
         &CredentialFiles::default(),
@@ -109,7 +112,7 @@ fn a_failed_clone_leaves_nothing() {
     );
     assert_eq!(said.err().unwrap().cause.key(), "git_fetch");
     let odd = CloneSource { url: "ext::sh -c id", ..nowhere };
-    let said = git::clone::create(
+    let said = git::remote::clone::create(
         &odd,
         &dir,
         &CredentialFiles::default(),
@@ -134,7 +137,7 @@ fn the_next_clone_removes_leftovers_of_a_killed_one() {
 
 #[test]
 fn a_clone_belongs_to_the_owner_of_its_folder() {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);

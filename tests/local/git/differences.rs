@@ -7,8 +7,8 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use renew::git;
-use renew::sys::exec::{Exec, Job, SystemExec};
+use renew_base::sys::exec::{Exec, Job, SystemExec};
+use renew_clients::git;
 
 use crate::git::fixture::World;
 
@@ -31,7 +31,7 @@ fn a_settled_tree_has_no_differences_and_costs_one_process() {
     let target = world.fetched();
     world.write("untracked", "x");
     world.exec.count();
-    assert_eq!(git::differences::list(&world.open(), &target).unwrap(), []);
+    assert_eq!(git::worktree::differences::list(&world.open(), &target).unwrap(), []);
     assert_eq!(world.exec.count(), 1);
 }
 
@@ -59,7 +59,7 @@ fn a_copied_tree_has_no_differences() {
     let old = world.root.path().join("old");
     fs::rename(&world.host, &old).unwrap();
     let copy = Job::new("cp", Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .args(["-a".as_ref(), old.as_os_str(), world.host.as_os_str()]);
     assert!(SystemExec::default().run(&copy).unwrap().ok());
     world.exec.count();
@@ -180,8 +180,9 @@ fn a_merge_in_progress_is_reported() {
         world.write("feed", &format!("{entry}\n"));
         feed(&world, "feed");
     }
-    let target = renew::git::Commit { id: world.git(&world.host, &["rev-parse", "HEAD"]), tree };
-    let problem = git::differences::list(&world.open(), &target).unwrap_err();
+    let target =
+        renew_clients::git::Commit { id: world.git(&world.host, &["rev-parse", "HEAD"]), tree };
+    let problem = git::worktree::differences::list(&world.open(), &target).unwrap_err();
     assert_eq!(problem.cause.key(), "unmerged");
     assert!(problem.resolution.contains("merge --abort"), "{problem}");
 }
@@ -189,7 +190,7 @@ fn a_merge_in_progress_is_reported() {
 /// Adds an entry from a file to the host's index.
 fn feed(world: &World, file: &str) {
     let mut job = Job::new("git", Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .args(["update-index", "--index-info"]);
     job.stdin = Some(world.read(file).into_bytes());
     job.cwd = Some(world.host.clone());

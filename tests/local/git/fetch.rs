@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use renew::git::{self, FetchOutcome};
-use renew::sys::clock::{Clock, SystemClock};
-use renew::sys::exec::{Done, Exec, ExecError, Exit, Job, SystemExec};
+use renew_base::sys::exec::{Done, Exec, ExecError, Exit, Job, SystemExec};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::git::{self, FetchOutcome};
 
 use crate::git::fixture::{World, assert_same, snapshot, write};
 
@@ -30,24 +30,28 @@ fn an_unchanged_branch_is_queried_but_not_fetched() {
     let known = world.fetched();
     world.git(&world.host, &["update-ref", "-d", "refs/remotes/origin/main"]);
     assert_eq!(
-        git::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
+        git::remote::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
         FetchOutcome::Unchanged
     );
-    let upstream =
-        || git::position::read(&git, "origin", "main").unwrap().upstream.map(|commit| commit.id);
+    let upstream = || {
+        git::worktree::position::read(&git, "origin", "main")
+            .unwrap()
+            .upstream
+            .map(|commit| commit.id)
+    };
     assert_eq!(upstream(), None, "nothing was fetched");
     assert_eq!(
-        git::fetch::if_changed(&git, "origin", "main", None).unwrap(),
+        git::remote::fetch::if_changed(&git, "origin", "main", None).unwrap(),
         FetchOutcome::Fetched
     );
     assert_eq!(upstream(), Some(known.id.clone()));
     let id = world.publish(&[("a", "2")]);
     assert_eq!(
-        git::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
+        git::remote::fetch::if_changed(&git, "origin", "main", Some(&known)).unwrap(),
         FetchOutcome::Fetched
     );
     assert_eq!(upstream(), Some(id));
-    let problem = git::fetch::if_changed(&git, "origin", "none", Some(&known)).unwrap_err();
+    let problem = git::remote::fetch::if_changed(&git, "origin", "none", Some(&known)).unwrap_err();
     assert_eq!(problem.cause.key(), "no_such_branch");
 }
 
@@ -79,21 +83,21 @@ fn a_failed_fetch_reports_its_reason() {
     let world = World::with(&[("a", "1")]);
     let git = world.open();
     let reasons = |branch: &str| {
-        let fetched = git::fetch::remote_branch(&git, "origin", branch).unwrap_err();
-        let looked = git::fetch::preview(&git, "origin", branch).err().unwrap();
+        let fetched = git::remote::fetch::remote_branch(&git, "origin", branch).unwrap_err();
+        let looked = git::remote::fetch::preview(&git, "origin", branch).err().unwrap();
         assert!(!fetched.resolution.is_empty() && !looked.resolution.is_empty());
         [fetched.cause.to_string(), looked.cause.to_string()]
     };
     world.git(&world.dev, &["push", "-q", "origin", "HEAD:refs/original/refs/heads/gone"]);
     assert_eq!(reasons("gone"), ["no_such_branch"; 2], "a longer name is another branch");
-    assert!(git::fetch::remote_branch(&git, "nowhere", "main").is_err());
+    assert!(git::remote::fetch::remote_branch(&git, "nowhere", "main").is_err());
     fs::rename(&world.remote, world.root.path().join("moved")).unwrap();
     assert_eq!(reasons("main"), ["git_fetch"; 2]);
     let lock = world.host.join(".git/refs/remotes/origin/main.lock");
     fs::rename(world.root.path().join("moved"), &world.remote).unwrap();
     world.publish(&[("a", "2")]);
     write(&lock, "");
-    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    let problem = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert!(problem.resolution.contains("remove that lock file"), "{problem}");
 }
 
@@ -105,8 +109,8 @@ fn credentials_of_the_remote_are_redacted() {
     world.git(&world.host, &["config", "http.proxy", ""]);
     let git = world.open();
     let told = [
-        git::fetch::remote_branch(&git, "origin", "main").unwrap_err().to_string(),
-        git::fetch::preview(&git, "origin", "main").err().unwrap().to_string(),
+        git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err().to_string(),
+        git::remote::fetch::preview(&git, "origin", "main").err().unwrap().to_string(),
     ];
     for text in told {
         assert!(text.contains("127.0.0.1") && !text.contains("hunter2"), "{text}");
@@ -122,7 +126,7 @@ fn a_silent_remote_times_out() {
     world.git(&world.host, &["config", "http.proxy", ""]);
     let git = world.open().within(Duration::from_secs(2));
     let clock = SystemClock::default();
-    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    let problem = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_timeout", "{problem}");
     assert!(clock.monotonic() >= Duration::from_secs(2));
     assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
@@ -149,7 +153,7 @@ fn ssh_never_prompts_and_keeps_the_owners_settings() {
     world.git(&world.host, &["config", "core.sshCommand", &command]);
     let url = "ssh://git@host.invalid:22/x y.git";
     world.git(&world.host, &["remote", "set-url", "origin", url]);
-    let problem = git::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
+    let problem = git::remote::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_fetch", "{problem}");
     let seen = fs::read_to_string(seen).unwrap();
     let seen: Vec<&str> = seen.lines().collect();
@@ -190,10 +194,13 @@ fn a_missing_or_outdated_git_is_reported() {
     ];
     for (exec, reason, way_out) in cases {
         let git = git::open(&world.host, Duration::from_secs(60), &exec).unwrap();
-        let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+        let problem = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
         assert_eq!(problem.cause.key(), reason);
         assert!(problem.resolution.contains(way_out), "{problem}");
-        assert_eq!(git::position::read(&git, "origin", "main").unwrap_err().cause.key(), reason);
+        assert_eq!(
+            git::worktree::position::read(&git, "origin", "main").unwrap_err().cause.key(),
+            reason
+        );
     }
 }
 

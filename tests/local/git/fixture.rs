@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use renew::git::{self, Commit, Git, Move, Moves};
-use renew::problem::Problem;
-use renew::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
+use renew_base::problem::Problem;
+use renew_base::sys::exec::{Done, Exec, ExecError, Job, SystemExec};
+use renew_clients::git::{self, Commit, Git, Move, Moves};
 
 /// Everything in a folder: kind, mode, times and content of every path, links not followed.
 pub type Snapshot = BTreeMap<PathBuf, (u32, i64, i64, Vec<u8>)>;
@@ -87,7 +87,7 @@ impl World {
     pub fn git(&self, dir: &Path, args: &[&str]) -> String {
         let home = self.root.path().join("home");
         let mut job = Job::new("git", Duration::from_secs(60))
-            .env("PATH", renew::sys::env::search_path())
+            .env("PATH", renew_base::sys::env::search_path())
             .env("HOME", home)
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .args(["-c", "protocol.file.allow=always", "-c", "core.safecrlf=false"])
@@ -142,15 +142,19 @@ impl World {
     /// Fetches, and returns the commit of the remote branch.
     pub fn fetched(&self) -> Commit {
         let git = self.open();
-        git::fetch::remote_branch(&git, "origin", "main").expect("a fetch");
-        git::position::read(&git, "origin", "main").unwrap().upstream.expect("an upstream")
+        git::remote::fetch::remote_branch(&git, "origin", "main").expect("a fetch");
+        git::worktree::position::read(&git, "origin", "main")
+            .unwrap()
+            .upstream
+            .expect("an upstream")
     }
 
     /// Paths in which the host differs from what the remote has, as of the last fetch.
     pub fn differing(&self) -> Vec<String> {
         let git = self.open();
-        let target = git::position::read(&git, "origin", "main").unwrap().upstream.unwrap();
-        git::differences::list(&git, &target)
+        let target =
+            git::worktree::position::read(&git, "origin", "main").unwrap().upstream.unwrap();
+        git::worktree::differences::list(&git, &target)
             .unwrap()
             .into_iter()
             .map(|change| change.path)
@@ -166,13 +170,13 @@ impl World {
     pub fn follow_but(&self, held: &[&str]) -> Result<Option<String>, Problem> {
         let target = self.fetched();
         let git = self.open();
-        let position = git::position::read(&git, "origin", "main").unwrap();
-        let changes = git::differences::list(&git, &target).unwrap();
+        let position = git::worktree::position::read(&git, "origin", "main").unwrap();
+        let changes = git::worktree::differences::list(&git, &target).unwrap();
         let stays = |change: &&Move| held.iter().any(|h| Path::new(&change.path).starts_with(h));
         let (held, moving) = changes.iter().partition(stays);
         let moves = Moves { from: &position, target: &target, moving, staying: held, save_as: "T" };
-        let foretold = git::stash::local_work(&git, &moves)?;
-        let put_aside = git::checkout::follow(&git, &moves)?;
+        let foretold = git::worktree::stash::local_work(&git, &moves)?;
+        let put_aside = git::worktree::checkout::follow(&git, &moves)?;
         let work = put_aside.as_ref().map(|put| put.work.clone()).unwrap_or_default();
         assert_eq!(work, foretold, "what is put aside was foretold");
         Ok(put_aside.map(|put| put.reference))

@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use base64::Engine;
-use renew::sys::exec::{Exec, Job, SystemExec};
+use renew_base::sys::exec::{Exec, Job, SystemExec};
 
 /// What a server does with a request.
 pub enum Behaviour {
@@ -157,7 +157,7 @@ fn serve(stream: &mut TcpStream, root: &Path, request: &Request) -> std::io::Res
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
     let mut job = Job::new("git", Duration::from_secs(30))
         .args(["-c", "safe.directory=*", "http-backend"])
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .env("GIT_PROJECT_ROOT", root)
         .env("GIT_HTTP_EXPORT_ALL", "1")
         .env("REMOTE_USER", "somebody")

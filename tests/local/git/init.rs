@@ -31,7 +31,7 @@ fn fingerprint(key: &Path) -> String {
 
 #[test]
 fn the_host_key_is_shown_and_pinned_and_a_wrong_one_refused() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let world = World::with(&[("compose.yaml", "services: {}\n")]);

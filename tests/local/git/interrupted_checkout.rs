@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use renew::git::{self, Moves};
+use renew_clients::git::{self, Moves};
 
 use crate::git::fixture::World;
 
@@ -39,14 +39,14 @@ fn a_cut_off_checkout(done: usize, half: bool, next: Next<'_>) {
     }
     let target = world.fetched();
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git::partial_checkout::recover(&git).unwrap();
-    assert!(!git::partial_checkout::exists(&git));
-    let position = git::position::read(&git, "origin", "main").unwrap();
-    let changes = git::differences::list(&git, &target).unwrap();
+    git::worktree::partial_checkout::recover(&git).unwrap();
+    assert!(!git::worktree::partial_checkout::exists(&git));
+    let position = git::worktree::position::read(&git, "origin", "main").unwrap();
+    let changes = git::worktree::differences::list(&git, &target).unwrap();
     let moving = changes.iter().collect();
     let moves =
         Moves { from: &position, target: &target, moving, staying: Vec::new(), save_as: "T" };
-    assert_eq!(git::checkout::follow(&git, &moves).unwrap(), None, "nobody worked here");
+    assert_eq!(git::worktree::checkout::follow(&git, &moves).unwrap(), None, "nobody worked here");
     world.assert_settled();
 }
 
@@ -76,7 +76,7 @@ fn recovery_after_the_branch_moved_leaves_no_index_entry_without_a_file() {
     fs::remove_file(world.host.join("old")).unwrap();
     world.write("new", "1");
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git::partial_checkout::recover(&git).unwrap();
+    git::worktree::partial_checkout::recover(&git).unwrap();
     world.assert_settled();
 }
 
@@ -90,7 +90,7 @@ fn recovery_keeps_local_work_made_after_the_interruption() {
     world.write("new", "mine");
     world.write("b", "mine");
     let git = world.open().recorded_at(world.root.path().join("git~"));
-    git::partial_checkout::recover(&git).unwrap();
+    git::worktree::partial_checkout::recover(&git).unwrap();
     for path in ["a", "new", "b"] {
         assert_eq!(world.read(path), "mine");
     }

@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use renew::git::{self, Moves, TreePosition};
-use renew::sys::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::git::{self, Moves, TreePosition};
 
 use crate::git::fixture::World;
 
@@ -195,19 +195,19 @@ fn an_edit_in_a_held_path_stays_and_is_saved_when_it_moves() {
 fn an_edit_after_the_check_is_saved_and_untouched_files_are_not_checked_twice() {
     for edit in [None, Some("9")] {
         let world = World::with(&[("web/a", "1")]);
-        let before = git::position::read(&world.open(), "origin", "main").unwrap().head;
+        let before = git::worktree::position::read(&world.open(), "origin", "main").unwrap().head;
         world.publish(&[("web/a", "2")]);
         assert_eq!(world.follow_but(&["web"]).unwrap(), None);
         let (git, target) = (world.open(), world.fetched());
         // A file written just before the check could change again with the same timestamp.
         SystemClock::default().sleep(std::time::Duration::from_millis(2100));
-        let now = git::position::read(&git, "origin", "main").unwrap();
+        let now = git::worktree::position::read(&git, "origin", "main").unwrap();
         let from = &TreePosition { before: Some(before), ..now };
-        let changes = git::differences::list(&git, &target).unwrap();
+        let changes = git::worktree::differences::list(&git, &target).unwrap();
         edit.inspect(|text| world.write("web/a", text));
         world.exec.take();
         let (moving, held) = (changes.iter().collect(), Vec::new());
-        let saved = git::checkout::follow(
+        let saved = git::worktree::checkout::follow(
             &git,
             &Moves { from, target: &target, moving, staying: held, save_as: "T" },
         );

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, UNIX_EPOCH};
 
-use renew::git;
-use renew::problem::{Cause, Problem};
-use renew::sys::clock::{Clock, SystemClock};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::git;
 
 use crate::git::fixture::{World, write};
 
@@ -24,7 +24,7 @@ pub fn lock(path: &Path, age: i64) -> File {
 
 fn fetch(world: &World) -> Result<(), Problem> {
     git::locks::retry_if_stale(&world.open(), &SystemClock::default(), |git| {
-        git::fetch::remote_branch(git, "origin", "main")
+        git::remote::fetch::remote_branch(git, "origin", "main")
     })
 }
 
@@ -36,7 +36,7 @@ fn paths(world: &World) -> [PathBuf; 3] {
 #[test]
 fn a_stale_lock_is_removed_and_the_work_done() {
     // Only root can check that no git of another user is running here.
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -49,7 +49,11 @@ fn a_stale_lock_is_removed_and_the_work_done() {
     drop(lock(&ours, 70_000));
     fetch(&world).unwrap();
     assert_eq!(
-        git::position::read(&world.open(), "origin", "main").unwrap().upstream.unwrap().id,
+        git::worktree::position::read(&world.open(), "origin", "main")
+            .unwrap()
+            .upstream
+            .unwrap()
+            .id,
         id
     );
     assert!(paths(&world).iter().all(|path| !path.exists()));
@@ -73,7 +77,7 @@ fn a_recent_lock_stops_the_work() {
 
 #[test]
 fn a_lock_that_somebody_has_open_stays() {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -94,7 +98,7 @@ fn a_lock_that_somebody_has_open_stays() {
 
 #[test]
 fn a_lock_stays_while_a_git_works_in_the_tree() {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -138,7 +142,7 @@ fn an_error_other_than_a_lock_is_not_retried() {
 
 #[test]
 fn leftovers_of_renews_own_killed_git_are_removed_at_once() {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let world = World::with(&[("a", "1")]);

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::time::Duration;
 
-use renew::git;
+use renew_clients::git;
 
 use crate::git::fixture::{World, assert_same, snapshot};
 
@@ -20,7 +20,7 @@ pub fn give_to(uid: u32, dir: &Path) {
 
 /// A fixture whose remote and host belong to [`SOMEBODY`]; `None` unless the test runs as root.
 fn world_of_somebody() -> Option<World> {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return None;
     }
     let world = World::with(&[("a", "1"), ("d/b", "1")]);
@@ -51,9 +51,14 @@ fn a_preview_works_in_the_tree_of_another_user() {
     let Some(world) = world_of_somebody() else { return };
     let before = snapshot(&world.host);
     let git = world.open();
-    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
-    assert!(git::tree::list(&looked.git, &looked.target.tree).unwrap().entry("new/c").is_some());
-    assert_eq!(git::differences::list(&looked.git, &looked.target).unwrap().len(), 2);
+    let looked = git::remote::fetch::preview(&git, "origin", "main").unwrap();
+    assert!(
+        git::objects::tree::list(&looked.git, &looked.target.tree)
+            .unwrap()
+            .entry("new/c")
+            .is_some()
+    );
+    assert_eq!(git::worktree::differences::list(&looked.git, &looked.target).unwrap().len(), 2);
     drop(looked);
     assert_same(&before, &snapshot(&world.host));
 }
@@ -63,7 +68,7 @@ fn a_tree_of_two_owners_is_explained() {
     let Some(world) = world_of_somebody() else { return };
     give_to(0, &world.host.join(".git"));
     let git = git::open(&world.host, Duration::from_secs(60), &world.exec).unwrap();
-    let problem = git::position::read(&git, "origin", "main").unwrap_err();
+    let problem = git::worktree::position::read(&git, "origin", "main").unwrap_err();
     assert!(problem.resolution.contains("belong to one user"), "{problem}");
     assert!(fs::metadata(world.host.join(".git/index.lock")).is_err());
 }

@@ -1,6 +1,6 @@
 //! Reading the branch, commit and upstream of a working tree, and whether it is settled.
 
-use renew::git;
+use renew_clients::git;
 
 use crate::git::fixture::World;
 
@@ -10,7 +10,7 @@ fn a_branch_is_read_with_its_upstream() {
     world.publish(&[("a", "2")]);
     let target = world.fetched();
     world.exec.count();
-    let position = git::position::read(&world.open(), "origin", "main").unwrap();
+    let position = git::worktree::position::read(&world.open(), "origin", "main").unwrap();
     assert_eq!(world.exec.count(), 1);
     assert_eq!(position.branch, "refs/heads/main");
     assert_eq!(position.upstream.as_ref(), Some(&target));
@@ -23,7 +23,7 @@ fn a_branch_is_read_with_its_upstream() {
 fn a_detached_head_is_read() {
     let world = World::with(&[("a", "1")]);
     world.git(&world.host, &["checkout", "-q", "--detach"]);
-    let position = git::position::read(&world.open(), "origin", "main").unwrap();
+    let position = git::worktree::position::read(&world.open(), "origin", "main").unwrap();
     assert_eq!(position.branch, "HEAD");
     assert!(position.upstream.is_some());
 }
@@ -31,7 +31,7 @@ fn a_detached_head_is_read() {
 #[test]
 fn a_missing_upstream_is_none() {
     let world = World::with(&[("a", "1"), ("HEAD", "a file of that name")]);
-    let position = git::position::read(&world.open(), "origin", "other").unwrap();
+    let position = git::worktree::position::read(&world.open(), "origin", "other").unwrap();
     assert_eq!(position.upstream, None);
     assert_eq!(position.branch, "refs/heads/main");
 }
@@ -41,7 +41,8 @@ fn a_repository_without_commits_is_refused() {
     let world = World::with(&[("a", "1")]);
     let fresh = world.root.path().join("fresh");
     world.git(world.root.path(), &["init", "-q", "-b", "main", "fresh"]);
-    let problem = git::position::read(&world.open_at(&fresh), "origin", "main").unwrap_err();
+    let problem =
+        git::worktree::position::read(&world.open_at(&fresh), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "nothing_committed");
     assert!(problem.resolution.contains("pull origin main"), "{problem}");
 }
@@ -50,7 +51,7 @@ fn a_repository_without_commits_is_refused() {
 fn a_broken_repository_is_refused() {
     let world = World::with(&[("a", "1")]);
     world.write(".git/HEAD", "nonsense");
-    let problem = git::position::read(&world.open(), "origin", "main").unwrap_err();
+    let problem = git::worktree::position::read(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_failed");
     assert!(problem.message.contains("not a git repository"), "{problem}");
 }
@@ -58,7 +59,7 @@ fn a_broken_repository_is_refused() {
 #[test]
 fn one_process_tells_settled_from_unsettled_trees() {
     let world = World::with(&[("a", "1"), ("b", "1")]);
-    let settled = || git::status::settled_commit(&world.open(), "origin", "main");
+    let settled = || git::worktree::status::settled_commit(&world.open(), "origin", "main");
     let head = world.git(&world.host, &["rev-parse", "HEAD"]);
     world.exec.count();
     assert_eq!((settled(), world.exec.count()), (Some(head.clone()), 1));
@@ -68,8 +69,8 @@ fn one_process_tells_settled_from_unsettled_trees() {
     world.write("a", "1");
     assert_eq!(settled(), Some(head.clone()));
     assert_eq!(std::fs::read(world.host.join(".git/index")).unwrap(), index);
-    assert_eq!(git::status::settled_commit(&world.open(), "origin", "other"), None);
-    assert_eq!(git::status::settled_commit(&world.open(), "elsewhere", "main"), None);
+    assert_eq!(git::worktree::status::settled_commit(&world.open(), "origin", "other"), None);
+    assert_eq!(git::worktree::status::settled_commit(&world.open(), "elsewhere", "main"), None);
 
     let git = |args: &[&str]| world.git(&world.host, args);
     world.write("a", "2");

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use renew::git::{self, EntryKind, Git};
+use renew_clients::git::{self, EntryKind, Git};
 
 use crate::git::fixture::{World, assert_same, snapshot};
 
 /// Previews a remote with a new commit; asserts that it is readable and the folder unchanged.
 fn assert_traceless(git: &Git<'_>, watched: &Path, id: &str) {
     let before = snapshot(watched);
-    let looked = git::fetch::preview(git, "origin", "main").expect("a look");
+    let looked = git::remote::fetch::preview(git, "origin", "main").expect("a look");
     assert_eq!(looked.target.id, id);
-    let listing = git::tree::list(&looked.git, &looked.target.tree).unwrap();
+    let listing = git::objects::tree::list(&looked.git, &looked.target.tree).unwrap();
     let new = listing.entry("new/file").unwrap();
     assert_eq!((new.kind, new.size), (EntryKind::File, 4));
     let content = |path: &str| looked.git.content(listing.entry(path).unwrap()).unwrap();
@@ -22,7 +22,7 @@ fn assert_traceless(git: &Git<'_>, watched: &Path, id: &str) {
     let content = looked.git.content_at(id, "new/file").unwrap();
     assert_eq!(content.as_deref(), Some(&b"news"[..]));
     assert_eq!(looked.git.content_at(id, "none").unwrap(), None);
-    assert!(!git::differences::list(&looked.git, &looked.target).unwrap().is_empty());
+    assert!(!git::worktree::differences::list(&looked.git, &looked.target).unwrap().is_empty());
     drop(looked);
     assert_same(&before, &snapshot(watched));
     assert_eq!(git.commit(id).unwrap(), None, "the objects are gone with the look");
@@ -40,8 +40,8 @@ fn a_preview_without_new_commits_writes_nothing() {
     let world = World::with(&[("old", "known")]);
     let before = snapshot(&world.host);
     let git = world.open();
-    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
-    assert_eq!(looked.target, git::position::read(&git, "origin", "main").unwrap().head);
+    let looked = git::remote::fetch::preview(&git, "origin", "main").unwrap();
+    assert_eq!(looked.target, git::worktree::position::read(&git, "origin", "main").unwrap().head);
     assert_same(&before, &snapshot(&world.host));
 }
 
@@ -54,7 +54,10 @@ fn a_preview_works_in_a_linked_working_tree() {
     let id = world.publish(&[("new/file", "news")]);
     let git = world.open_at(&linked);
     assert_eq!(git.top(), fs::canonicalize(&linked).unwrap());
-    assert_eq!(git::position::read(&git, "origin", "main").unwrap().branch, "refs/heads/linked");
+    assert_eq!(
+        git::worktree::position::read(&git, "origin", "main").unwrap().branch,
+        "refs/heads/linked"
+    );
     assert_traceless(&git, world.root.path(), &id);
 }
 
@@ -82,7 +85,7 @@ fn a_preview_works_in_a_shallow_clone_whose_path_has_a_colon() {
     assert_traceless(&git, &clone, &id);
     world.git(&clone, &["commit", "-q", "--allow-empty", "-m", "only here"]);
     let mine = world.git(&clone, &["rev-parse", "HEAD"]);
-    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
+    let looked = git::remote::fetch::preview(&git, "origin", "main").unwrap();
     assert!(looked.git.commit(&mine).unwrap().is_some(), "what is only here is read too");
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use renew::git;
+use renew_clients::git;
 
 use crate::git::fixture::World;
 
@@ -12,9 +12,9 @@ use crate::git::fixture::World;
 fn follow(world: &World) {
     let git = world.open();
     let mended = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
-        git::fetch::remote_branch(git, "origin", "main")?;
-        let position = git::position::read(git, "origin", "main")?;
-        git::differences::list(git, position.upstream.as_ref().unwrap_or(&position.head))
+        git::remote::fetch::remote_branch(git, "origin", "main")?;
+        let position = git::worktree::position::read(git, "origin", "main")?;
+        git::worktree::differences::list(git, position.upstream.as_ref().unwrap_or(&position.head))
     });
     if let Err(problem) = mended {
         panic!("{} {problem}", problem.cause.key());
@@ -120,7 +120,7 @@ fn irreparable_damage_is_explained() {
     fs::rename(&world.remote, world.root.path().join("moved")).unwrap();
     let git = world.open();
     let said = git::repair::retry_if_damaged(&git, "origin", "main", |git| {
-        git::position::read(git, "origin", "main")
+        git::worktree::position::read(git, "origin", "main")
     });
     let problem = said.unwrap_err();
     assert_eq!(problem.cause.key(), "git_corrupt", "{problem}");

@@ -104,7 +104,7 @@ fn check_placements(world: &World, signers: &std::path::Path, all: &[Signer<'_>]
 
 #[test]
 fn one_ssh_signature_is_checked_and_no_other() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -134,7 +134,7 @@ fn one_ssh_signature_is_checked_and_no_other() {
 
 #[test]
 fn one_openpgp_signature_is_checked_and_no_other() {
-    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+    if !renew_test_kit::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -195,7 +195,7 @@ fn one_openpgp_signature_is_checked_and_no_other() {
 
 #[test]
 fn unusual_commits_that_git_verifies_are_accepted() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -237,7 +237,7 @@ fn unusual_commits_that_git_verifies_are_accepted() {
 
 #[test]
 fn a_commit_cannot_be_replaced_by_a_signed_one() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::{self, AllowedSigners};
-use renew::problem::Problem;
-use renew::sys::exec::{Exec, Job, SystemExec};
+use renew_base::problem::Problem;
+use renew_base::sys::exec::{Exec, Job, SystemExec};
+use renew_clients::git::{self, AllowedSigners};
 
 use crate::git::fixture::{World, write};
 
@@ -14,7 +14,7 @@ use crate::git::fixture::{World, write};
 pub fn tool(world: &World, program: &str, args: &[&str]) -> String {
     let root = world.root.path();
     let mut job = Job::new(program, Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .env("HOME", root.join("home"))
         .env("GNUPGHOME", gpg_home(world))
         .args(args);
@@ -70,7 +70,7 @@ fn reason(world: &World, list: &Path, commit: &str) -> String {
 
 #[test]
 fn only_commits_of_listed_ssh_keys_pass() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -90,7 +90,7 @@ fn only_commits_of_listed_ssh_keys_pass() {
 
 #[test]
 fn a_key_counts_while_it_is_valid() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -116,7 +116,7 @@ fn a_key_counts_while_it_is_valid() {
 
 #[test]
 fn a_commit_that_was_tampered_with_is_refused() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -135,7 +135,7 @@ fn a_commit_that_was_tampered_with_is_refused() {
 
 #[test]
 fn a_list_that_cannot_be_trusted_is_refused() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     use std::os::unix::fs::PermissionsExt;
@@ -208,7 +208,7 @@ pub struct Agent<'w>(pub &'w World);
 impl Drop for Agent<'_> {
     fn drop(&mut self) {
         let job = Job::new("gpgconf", Duration::from_secs(9))
-            .env("PATH", renew::sys::env::search_path())
+            .env("PATH", renew_base::sys::env::search_path())
             .env("GNUPGHOME", gpg_home(self.0))
             .args(["--kill", "all"]);
         let _ = SystemExec::default().run(&job);
@@ -217,7 +217,7 @@ impl Drop for Agent<'_> {
 
 #[test]
 fn only_commits_of_the_openpgp_keyring_pass() {
-    if !crate::needs::programs(&["ssh-keygen", "gpg", "gpg-agent"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen", "gpg", "gpg-agent"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);
@@ -241,7 +241,7 @@ fn only_commits_of_the_openpgp_keyring_pass() {
 
 #[test]
 fn expired_and_revoked_openpgp_keys_are_refused() {
-    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+    if !renew_test_kit::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
     let world = World::with(&[("a", "1")]);

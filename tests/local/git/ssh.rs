@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use renew::git::{self, CloneSource, CredentialFiles};
-use renew::problem::Problem;
-use renew::sys::exec::{Exec, Job, SystemExec};
+use renew_base::problem::Problem;
+use renew_base::sys::exec::{Exec, Job, SystemExec};
+use renew_clients::git::{self, CloneSource, CredentialFiles};
 
 use crate::git::fixture::{World, snapshot, write};
 
@@ -35,10 +35,10 @@ impl Server {
              UsePAM no\nPidFile none\nPermitRootLogin yes\nPasswordAuthentication no\n\
              KbdInteractiveAuthentication no\nSetEnv PATH={1}\n",
             root.display(),
-            renew::sys::env::search_path().display()
+            renew_base::sys::env::search_path().display()
         );
         write(&config, &text);
-        if renew::sys::env::effective_uid() == 0 {
+        if renew_base::sys::env::effective_uid() == 0 {
             // The privilege separation directory of sshd, which its service normally creates.
             fs::create_dir_all("/run/sshd").unwrap();
         }
@@ -90,7 +90,7 @@ fn attend(stream: TcpStream, config: &Path) {
 
 /// The name of the account that runs the tests.
 pub fn me() -> String {
-    let uid = renew::sys::env::effective_uid().to_string();
+    let uid = renew_base::sys::env::effective_uid().to_string();
     let accounts = fs::read_to_string("/etc/passwd").unwrap();
     let mine = accounts.lines().find(|line| line.split(':').nth(2) == Some(&uid));
     mine.expect("an account").split(':').next().unwrap().to_owned()
@@ -99,7 +99,7 @@ pub fn me() -> String {
 pub fn key(world: &World, name: &str) -> PathBuf {
     let path = world.root.path().join(name);
     let job = Job::new("ssh-keygen", Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .args(["-q", "-t", "ed25519", "-N", "", "-C", name, "-f"])
         .arg(&path);
     assert!(SystemExec::default().run(&job).expect("ssh-keygen").ok());
@@ -136,8 +136,8 @@ pub fn world_with_server() -> (World, Server, CredentialFiles) {
 }
 
 fn fetch(world: &World, access: &CredentialFiles) -> Result<(), Problem> {
-    git::fetch::remote_branch(
-        &git::access::with_credentials(world.open(), "origin", access)?,
+    git::remote::fetch::remote_branch(
+        &git::remote::access::with_credentials(world.open(), "origin", access)?,
         "origin",
         "main",
     )
@@ -145,25 +145,35 @@ fn fetch(world: &World, access: &CredentialFiles) -> Result<(), Problem> {
 
 #[test]
 fn a_fetch_works_with_a_key_and_a_pinned_host_key() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (world, server, access) = world_with_server();
     let id = world.publish(&[("a", "2")]);
     fetch(&world, &access).unwrap();
-    let git = git::access::with_credentials(world.open(), "origin", &access).unwrap();
-    assert_eq!(git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id, id);
-    assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id);
+    let git = git::remote::access::with_credentials(world.open(), "origin", &access).unwrap();
+    assert_eq!(
+        git::worktree::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id,
+        id
+    );
+    assert_eq!(git::remote::fetch::preview(&git, "origin", "main").unwrap().target.id, id);
     let (dir, url) = (world.root.path().join("clone"), server.url(&world));
     let source = CloneSource { url: &url, remote: "origin", branch: "main" };
-    git::clone::create(&source, &dir, &access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
-        .unwrap();
+    git::remote::clone::create(
+        &source,
+        &dir,
+        &access,
+        &|_| Ok(()),
+        Duration::from_secs(60),
+        &world.exec,
+    )
+    .unwrap();
     assert_eq!(fs::read_to_string(dir.join("a")).unwrap(), "2");
 }
 
 #[test]
 fn another_host_key_is_refused() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (world, server, access) = world_with_server();
@@ -183,7 +193,7 @@ fn another_host_key_is_refused() {
 
 #[test]
 fn another_key_is_refused_by_name() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (world, _server, access) = world_with_server();
@@ -196,7 +206,7 @@ fn another_key_is_refused_by_name() {
 
 #[test]
 fn a_key_that_others_can_read_is_refused() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (world, _server, access) = world_with_server();
@@ -216,10 +226,10 @@ fn a_key_that_others_can_read_is_refused() {
 
 #[test]
 fn a_key_must_belong_to_the_user_that_git_runs_as() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let (world, _server, access) = world_with_server();

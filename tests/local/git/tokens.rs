@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew::git::{self, CloneSource, CredentialFiles, Git};
-use renew::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::git::{self, CloneSource, CredentialFiles, Git};
 
 use crate::git::fixture::{World, snapshot, write};
 use crate::git::http_server::{Behaviour, Web};
@@ -38,7 +38,7 @@ pub fn set_url(world: &World, url: &str) {
 }
 
 fn open<'w>(world: &'w World, access: &CredentialFiles) -> Result<Git<'w>, Problem> {
-    git::access::with_credentials(world.open(), "origin", access)
+    git::remote::access::with_credentials(world.open(), "origin", access)
 }
 
 #[test]
@@ -49,10 +49,13 @@ fn a_token_is_sent_and_not_leaked() {
     let file = token_file(&world, &format!("{TOKEN}\r\n"));
     let id = world.publish(&[("a", "2")]);
     let git = open(&world, &with_token(&file)).unwrap();
-    let looked = git::fetch::preview(&git, "origin", "main").unwrap();
+    let looked = git::remote::fetch::preview(&git, "origin", "main").unwrap();
     assert_eq!(looked.target.id, id);
-    git::fetch::remote_branch(&git, "origin", "main").unwrap();
-    assert_eq!(git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id, id);
+    git::remote::fetch::remote_branch(&git, "origin", "main").unwrap();
+    assert_eq!(
+        git::worktree::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id,
+        id
+    );
     let seen = web.seen();
     assert!(!seen.credentials.is_empty() && seen.credentials.iter().all(|sent| sent == SENT));
     assert_eq!(seen.leaks, Vec::<String>::new());
@@ -60,7 +63,7 @@ fn a_token_is_sent_and_not_leaked() {
         let told = content.windows(TOKEN.len()).any(|part| part == TOKEN.as_bytes());
         assert!(!told || path == file, "{}", path.display());
     }
-    let refused = git::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
+    let refused = git::remote::fetch::remote_branch(&world.open(), "origin", "main").unwrap_err();
     assert_eq!(refused.cause.key(), "git_auth", "without the token: {refused}");
 }
 
@@ -75,10 +78,14 @@ fn a_login_in_the_url_is_used_but_in_no_process_argument() {
         set_url(&world, &web.url("remote.git").replace("127.0.0.1", &format!("{login}@127.0.0.1")));
         let id = world.publish(&[("a", "2")]);
         let git = world.open();
-        assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id, "{login}");
-        git::fetch::remote_branch(&git, "origin", "main").unwrap();
         assert_eq!(
-            git::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id,
+            git::remote::fetch::preview(&git, "origin", "main").unwrap().target.id,
+            id,
+            "{login}"
+        );
+        git::remote::fetch::remote_branch(&git, "origin", "main").unwrap();
+        assert_eq!(
+            git::worktree::position::read(&git, "origin", "main").unwrap().upstream.unwrap().id,
             id,
             "{login}"
         );
@@ -101,14 +108,19 @@ fn the_user_in_the_address_is_sent_as_written_and_named_if_it_is_refused() {
         let access = with_token(&token_file(&world, "tok-of-user"));
         let git = open(&world, &access).unwrap();
         let id = world.publish(&[("a", "2")]);
-        assert_eq!(git::fetch::preview(&git, "origin", "main").unwrap().target.id, id, "{user}");
-        git::fetch::remote_branch(&git, "origin", "main").unwrap();
+        assert_eq!(
+            git::remote::fetch::preview(&git, "origin", "main").unwrap().target.id,
+            id,
+            "{user}"
+        );
+        git::remote::fetch::remote_branch(&git, "origin", "main").unwrap();
         let source = CloneSource { url: &url, remote: "up", branch: "main" };
         let (dir, deadline) = (world.root.path().join("made"), Duration::from_secs(60));
-        git::clone::create(&source, &dir, &access, &|_| Ok(()), deadline, &world.exec).unwrap();
+        git::remote::clone::create(&source, &dir, &access, &|_| Ok(()), deadline, &world.exec)
+            .unwrap();
         assert_eq!(web.seen().leaks, Vec::<String>::new(), "{user}");
         token_file(&world, "expired");
-        let refused = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+        let refused = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
         assert!(refused.resolution.contains(&format!("the user {user},")), "{refused}");
     }
 }
@@ -121,7 +133,7 @@ fn a_former_token_in_the_address_is_in_no_argument_or_message() {
     set_url(&world, &web.url("remote.git").replace("127.0.0.1", &format!("{FORMER}@127.0.0.1")));
     // The server searches the processes for the password.
     let git = open(&world, &with_token(&token_file(&world, &FORMER[4..]))).unwrap();
-    let refused = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    let refused = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert!(refused.resolution.contains("the user in the address"), "{refused}");
     assert!(!refused.to_string().contains(FORMER), "{refused}");
     let seen = web.seen();
@@ -137,7 +149,7 @@ fn a_token_is_not_sent_to_another_host() {
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
     let git = open(&world, &with_token(&file)).unwrap();
-    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    let problem = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert_eq!(thief.seen().credentials, Vec::<String>::new());
     assert_eq!(web.seen().credentials, Vec::<String>::new());
@@ -149,7 +161,7 @@ fn a_user_in_the_address_of_another_host_gets_no_token() {
     let world = world_at(|_| "https://git.invalid/x.git".to_owned());
     let git = open(&world, &with_token(&token_file(&world, TOKEN))).unwrap();
     set_url(&world, &other.url("remote.git").replace("://", "://k8s-deploy@"));
-    let problem = git::fetch::remote_branch(&git, "origin", "main").unwrap_err();
+    let problem = git::remote::fetch::remote_branch(&git, "origin", "main").unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth", "{problem}");
     assert_eq!(other.seen().credentials, Vec::<String>::new());
 }
@@ -160,9 +172,12 @@ fn a_token_that_is_refused_is_named_by_its_file_only() {
     let web = Web::start(Behaviour::Refuse);
     set_url(&world, &web.url("remote.git"));
     let file = token_file(&world, TOKEN);
-    let problem =
-        git::fetch::remote_branch(&open(&world, &with_token(&file)).unwrap(), "origin", "main")
-            .unwrap_err();
+    let problem = git::remote::fetch::remote_branch(
+        &open(&world, &with_token(&file)).unwrap(),
+        "origin",
+        "main",
+    )
+    .unwrap_err();
     assert_eq!(problem.cause.key(), "git_auth");
     assert!(problem.resolution.contains("the token's file"), "{problem}");
     assert!(problem.resolution.contains("the user x-access-token"), "{problem}");
@@ -204,8 +219,15 @@ fn a_repository_is_cloned_with_a_token() {
     let (url, dir) = (web.url("remote.git"), world.root.path().join("made/tree"));
     let source = CloneSource { url: &url, remote: "up", branch: "main" };
     let clone = |access: &CredentialFiles| {
-        git::clone::create(&source, &dir, access, &|_| Ok(()), Duration::from_secs(60), &world.exec)
-            .map(|_| ())
+        git::remote::clone::create(
+            &source,
+            &dir,
+            access,
+            &|_| Ok(()),
+            Duration::from_secs(60),
+            &world.exec,
+        )
+        .map(|_| ())
     };
     assert_eq!(clone(&CredentialFiles::default()).unwrap_err().cause.key(), "git_auth");
     assert!(!dir.exists());

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use renew::git::{self, Moves};
+use renew_clients::git::{self, Moves};
 
 use crate::git::fixture::{World, assert_same, snapshot, write};
 use crate::git::locks::lock;
@@ -121,31 +121,31 @@ fn a_partial_file_of_an_interrupted_checkout_is_overwritten() {
     let marker = world.root.path().join("checkout~");
     world.publish(&[("a", "1"), ("new", "a line, and another")]);
     let git = world.open().recorded_at(record);
-    git::fetch::remote_branch(&git, "origin", "main").unwrap();
-    let position = git::position::read(&git, "origin", "main").unwrap();
+    git::remote::fetch::remote_branch(&git, "origin", "main").unwrap();
+    let position = git::worktree::position::read(&git, "origin", "main").unwrap();
     let target = position.upstream.clone().unwrap();
-    let differences = git::differences::list(&git, &target).unwrap();
+    let differences = git::worktree::differences::list(&git, &target).unwrap();
     let moving: Vec<_> = differences.iter().collect();
     let new = world.host.join("new");
     write(&new, "a line, a");
     assert!(
-        git::in_the_way::check(&git, &moving, &target).is_err(),
+        git::worktree::in_the_way::check(&git, &moving, &target).is_err(),
         "no checkout was begun: somebody made it"
     );
     write(&marker, "");
-    git::in_the_way::check(&git, &moving, &target).unwrap();
+    git::worktree::in_the_way::check(&git, &moving, &target).unwrap();
     assert!(marker.exists(), "until it was written to its end");
     write(&new, "a line of mine");
-    assert!(git::in_the_way::check(&git, &moving, &target).is_err(), "not what comes");
+    assert!(git::worktree::in_the_way::check(&git, &moving, &target).is_err(), "not what comes");
     drop(lock(&new, 60));
     assert!(
-        git::in_the_way::check(&git, &moving, &target).is_err(),
+        git::worktree::in_the_way::check(&git, &moving, &target).is_err(),
         "it was there before that checkout"
     );
     write(&new, "a line");
     let moves =
         Moves { from: &position, target: &target, moving, staying: Vec::new(), save_as: "now" };
-    git::checkout::follow(&git, &moves).unwrap();
+    git::worktree::checkout::follow(&git, &moves).unwrap();
     assert_eq!(std::fs::read_to_string(&new).unwrap(), "a line, and another");
     assert!(!marker.exists());
 }

@@ -8,15 +8,15 @@ use std::path::Path;
 use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
-use renew::decide::gate::{Judgement, LocalUrl, Stopping, Works};
-use renew::health::{
+use renew_base::sys::env;
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::net::dns::{BoundedResolver, NameError};
+use renew_base::sys::net::http::{Client, Via};
+use renew_base::sys::time::clock::{Clock, SystemClock};
+use renew_clients::health::{
     GateQuery, HealthUrl, HostIdentity, OwnBy, Peers, ProbeFailure, ProbeResult, Prober, UrlHistory,
 };
-use renew::sys::clock::{Clock, SystemClock};
-use renew::sys::dns::{BoundedResolver, NameError};
-use renew::sys::env;
-use renew::sys::exec::Cancel;
-use renew::sys::http::{Client, Via};
+use renew_core::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use server::{Behaviour, Endpoint, OK, nobody};
 
 const PEER: &str = "127.0.0.2";

@@ -48,12 +48,13 @@ impl Endpoint {
             CertificateDer::from(include_bytes!("../../support/tls/server.der").to_vec());
         let key =
             PrivatePkcs8KeyDer::from(include_bytes!("../../support/tls/server.key.der").to_vec());
-        let config = ServerConfig::builder_with_provider(Arc::new(renew::sys::crypto::provider()))
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate], key.into())
-            .unwrap();
+        let config =
+            ServerConfig::builder_with_provider(Arc::new(renew_base::sys::net::crypto::provider()))
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_no_client_auth()
+                .with_single_cert(vec![certificate], key.into())
+                .unwrap();
         let config = Arc::new(config);
         Endpoint::serve(ip, move |stream, count| {
             let connection = ServerConnection::new(config.clone()).unwrap();

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use renew::decide::schedule::agenda::Agenda;
-use renew::decide::schedule::{Moment, Schedule};
+use renew_core::decide::timing::schedule::agenda::Agenda;
+use renew_core::decide::timing::schedule::{Moment, Schedule};
 
 use crate::stopwatch::timed;
 

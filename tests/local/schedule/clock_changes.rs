@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Datelike, NaiveDateTime, TimeDelta, TimeZone, Timelike, Utc};
 use chrono_tz::Tz;
-use renew::decide::schedule::Schedule;
+use renew_core::decide::timing::schedule::Schedule;
 
 use super::model::{Expression, Star};
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 /// A zone, and a day near the middle of the four simulated days.
 const CHANGES: &[(Tz, &str)] = &[

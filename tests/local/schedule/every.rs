@@ -2,9 +2,9 @@
 //! periods from the anchor, and no such time skipped.
 
 use chrono::{DateTime, TimeDelta, Utc};
-use renew::decide::schedule::Schedule;
+use renew_core::decide::timing::schedule::Schedule;
 
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 const FIRST_SEED: u64 = 0xE7E7_0001;
 

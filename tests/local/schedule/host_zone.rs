@@ -3,7 +3,7 @@
 //! not pass. Each value is tried in a process of its own, because `TZ` belongs to the process.
 
 use chrono::{DateTime, Local, Offset, TimeZone};
-use renew::sys::zone;
+use renew_base::sys::time::zone;
 
 const MARK: &str = "the zone here:";
 
@@ -55,8 +55,10 @@ fn the_check_agrees_with_chrono() {
             "TZ={value}: {said}"
         );
     }
-    if crate::needs::has("tzdata", std::path::Path::new("/usr/share/zoneinfo/Europe/Rome").exists())
-    {
+    if renew_test_kit::needs::has(
+        "tzdata",
+        std::path::Path::new("/usr/share/zoneinfo/Europe/Rome").exists(),
+    ) {
         assert_eq!(ask_with("Europe/Rome"), "good 60 120");
         assert_eq!(ask_with(":Europe/Rome"), "good 60 120");
         assert_eq!(ask_with("/usr/share/zoneinfo/Europe/Rome"), "good 60 120");

@@ -3,10 +3,10 @@
 
 use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds, Year};
-use renew::decide::schedule::Schedule;
+use renew_core::decide::timing::schedule::Schedule;
 
 use super::model::Expression;
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 const CASES: u64 = 30_000;
 const FIRST_SEED: u64 = 0xBAD_0001;

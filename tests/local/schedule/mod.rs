@@ -10,7 +10,6 @@ mod host_zone;
 mod malformed;
 mod model;
 mod quarantine_sim;
-mod random;
 mod scheduler_sim;
 mod table;
 mod utc;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 pub const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
-use renew::decide::plan::{
+use renew_core::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
     HealingPlan, ImageFact, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason,
     ServiceKey, ServiceMemory, Step, Waits, is_change, plan, put_off, resting,
 };
-use renew::decide::quarantine::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
+use renew_core::decide::quarantine::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
 
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use chrono_tz::Europe::Berlin;
-use renew::decide::schedule::Schedule;
-use renew::decide::scheduler::{
+use renew_core::decide::timing::schedule::Schedule;
+use renew_core::decide::timing::scheduler::{
     First, Now, STEP, Scheduler, SchedulerAction, SchedulerEvent, Task, Trigger, WaitReason, Wakeup,
 };
 
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const SCHEDULES: [&str; 6] =

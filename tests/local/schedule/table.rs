@@ -2,7 +2,7 @@
 //! where cronie accepts what can only be a mistake).
 
 use chrono::{DateTime, Utc};
-use renew::decide::schedule::Schedule;
+use renew_core::decide::timing::schedule::Schedule;
 
 /// 1 January 2024 was a Monday.
 const START: &str = "2024-01-01T00:00:00Z";

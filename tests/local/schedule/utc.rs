@@ -3,10 +3,10 @@
 
 use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds, Year};
-use renew::decide::schedule::Schedule;
+use renew_core::decide::timing::schedule::Schedule;
 
 use super::model::{Expression, Star};
-use super::random::Random;
+use renew_test_kit::random::Random;
 
 const CASES: u64 = 20_000;
 const FIRES: usize = 5;

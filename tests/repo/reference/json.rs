@@ -26,7 +26,7 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("unlock: services", "cli/unlock.rs", "Unlocked"),
     ("push: hosts", "cli/push/results.rs", "Row"),
     ("fleet status: hosts", "cli/fleet/status.rs", "HostPart"),
-    ("events", "events/line.rs", "EventLine"),
+    ("events", "core/events/line.rs", "EventLine"),
 ];
 
 const INTRODUCTION: &str = "# Keys of the JSON output

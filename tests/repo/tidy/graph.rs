@@ -1,9 +1,11 @@
-//! The import graph of a crate, read from its text. Follows `crate::`, `super::`, child paths and
-//! re-exports to the defining file; does not see method calls, inline modules or test code.
+//! The import graph of all crates, read from their text. Follows `crate::`, `super::`, the names of crates,
+//! child paths and re-exports to the defining file; does not see method calls, inline modules or test code.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// One file's use of an item that another file defines. Files are named like `docker/compose`.
+use super::crates::LIBRARIES;
+
+/// One file's use of an item that another file defines. Files are named like `clients/docker/compose`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Import {
     pub from: String,
@@ -13,16 +15,16 @@ pub struct Import {
     pub through: String,
 }
 
-/// The product files of a crate by module path; the root's path is empty.
+/// The product files by their path below `src`; that of the root package's `lib.rs` is empty.
 pub struct Graph<'a> {
     files: BTreeMap<String, File<'a>>,
 }
 
 impl<'a> Graph<'a> {
-    /// Parses every text that `mod` lines reach from the root.
+    /// Parses every text that `mod` lines reach from the root of a crate.
     pub fn new(texts: &'a BTreeMap<String, String>) -> Self {
         let mut files = BTreeMap::new();
-        let mut open = vec![String::new()];
+        let mut open = Vec::from_iter(LIBRARIES.iter().chain(&[""]).map(|it| it.to_string()));
         while let Some(name) = open.pop() {
             let file = File::parse(texts.get(&name).map_or("", String::as_str));
             open.extend(file.children.iter().map(|below| child(&name, below)));
@@ -74,7 +76,10 @@ impl<'a> Graph<'a> {
             let bound = file.names.get(segment).filter(|target| target.len() > 1);
             let is_from_child = bound.is_some_and(|target| file.children.contains(&target[0]));
             match (segment, bound) {
-                ("crate", _) => at.clear(),
+                ("crate", _) => at = crate_of(from).to_owned(),
+                _ if let (0, Some(name)) = (index, segment.strip_prefix("renew_")) => {
+                    at = name.to_owned();
+                }
                 ("self", _) => {}
                 ("super", _) => at.truncate(at.rfind('/').unwrap_or(0)),
                 // `use plan::plan` gives a function the name of its module.
@@ -120,6 +125,11 @@ fn circle(edges: &Edges, start: &String) -> Option<String> {
         }
     }
     None
+}
+
+/// The path of the root of a file's crate.
+fn crate_of(file: &str) -> &str {
+    file.split('/').next().filter(|first| LIBRARIES.contains(first)).unwrap_or_default()
 }
 
 fn child(parent: &str, name: &str) -> String {

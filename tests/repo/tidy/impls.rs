@@ -37,7 +37,7 @@ fn product_sources() -> Vec<Source> {
     let mut found = Vec::new();
     for (path, text) in sources("src") {
         let relative = path.strip_prefix(env!("CARGO_MANIFEST_DIR")).expect("in the project");
-        let of_tests = ["tests", "tests.rs", "fuzz.rs", "fake.rs"];
+        let of_tests = ["tests", "tests.rs"];
         if !relative.iter().any(|part| of_tests.iter().any(|name| part == *name)) {
             let (layer, text) = (module_of(&path), product(&text).to_owned());
             found.push(Source { path: relative.display().to_string(), layer, text });

@@ -19,7 +19,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "status",
             "reconcile",
             "stacks",
-            "clients",
+            "connections",
             "update",
             "notices",
             "answers",
@@ -43,7 +43,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "status",
             "reconcile",
             "stacks",
-            "clients",
+            "connections",
             "update",
             "answers",
             "events",
@@ -60,7 +60,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "doctor",
             "reconcile",
             "stacks",
-            "clients",
+            "connections",
             "docker",
             "git",
             "state",
@@ -77,7 +77,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "control",
             "reconcile",
             "stacks",
-            "clients",
+            "connections",
             "update",
             "docker",
             "git",
@@ -95,7 +95,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "control",
             "reconcile",
             "stacks",
-            "clients",
+            "connections",
             "update",
             "status",
             "events",
@@ -112,19 +112,39 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "reconcile",
         &[
-            "stacks", "wait", "clients", "answers", "events", "lease", "docker", "git", "health",
-            "state", "config", "decide", "problem", "sys",
+            "stacks",
+            "wait",
+            "connections",
+            "answers",
+            "events",
+            "lease",
+            "docker",
+            "git",
+            "health",
+            "state",
+            "config",
+            "decide",
+            "problem",
+            "sys",
         ],
     ),
     (
         "stacks",
         &[
-            "wait", "clients", "events", "docker", "git", "state", "config", "decide", "problem",
+            "wait",
+            "connections",
+            "events",
+            "docker",
+            "git",
+            "state",
+            "config",
+            "decide",
+            "problem",
             "sys",
         ],
     ),
-    ("wait", &["clients", "decide", "problem", "sys"]),
-    ("clients", &["lease", "docker", "git", "state", "config", "decide", "problem", "sys"]),
+    ("wait", &["connections", "decide", "problem", "sys"]),
+    ("connections", &["lease", "docker", "git", "state", "config", "decide", "problem", "sys"]),
     ("update", &["events", "lease", "git", "state", "config", "decide", "problem", "sys"]),
     ("notices", &["answers", "events", "state", "config", "decide", "sys"]),
     ("answers", &["state", "config", "decide", "problem"]),
@@ -189,7 +209,10 @@ const RUN_ROWS: &[&[&str]] = &[
 #[test]
 fn imports_follow_the_order_of_layers() {
     let texts = modules();
-    for name in texts.keys().filter(|name| !["", "main"].contains(&name.as_str())) {
+    for name in texts
+        .keys()
+        .filter(|name| !["", "main", "base", "core", "clients"].contains(&name.as_str()))
+    {
         assert!(LAYERS.iter().any(|row| row.0 == layer(name)), "{name} has no layer: add it");
     }
     let graph = Graph::new(&texts);
@@ -208,14 +231,14 @@ fn no_files_import_each_other_in_a_circle() {
 #[test]
 fn an_import_from_observe_to_run_is_found_however_it_is_written() {
     for code in [
-        "use crate::reconcile::run::Run;",
+        "use crate::run::Run;",
         "use super::super::run::Run as Other;",
-        "use crate::{reconcile::{run::{self, Run}, observe::Observation,}};",
-        "use crate::reconcile::run; fn f() { run::Run::new(); }",
-        "use crate::reconcile::Run;",
+        "use crate::{run::{self, Run}, observe::{self, Observation,}};",
+        "use crate::run; fn f() { run::Run::new(); }",
+        "use crate::Run;",
         "use super::Exported;",
-        "fn f<'a>() { g('\"', r#\"\"\"#, \"//\\\"\"); crate::reconcile::run::Run::new(); }",
-        "#[cfg(test)] mod tests; use crate::reconcile::run::Run;",
+        "fn f<'a>() { g('\"', r#\"\"\"#, \"//\\\"\"); crate::run::Run::new(); }",
+        "#[cfg(test)] mod tests; use crate::run::Run;",
     ] {
         let texts = example("pub use super::run::Run as Exported;", code);
         let expected = ["reconcile/observe/policy must not import Run from reconcile/run"];
@@ -226,12 +249,13 @@ fn an_import_from_observe_to_run_is_found_however_it_is_written() {
 #[test]
 fn only_product_code_counts_and_the_facade_is_for_other_layers() {
     for (code, count) in [
-        ("// crate::reconcile::run::Run", 0),
-        ("const A: &str = \"crate::reconcile::run::Run\";", 0),
-        ("#[cfg(test)] mod tests { use crate::reconcile::run::Run; }", 0),
+        ("// crate::run::Run", 0),
+        ("const A: &str = \"crate::run::Run\";", 0),
+        ("#[cfg(test)] mod tests { use crate::run::Run; }", 0),
         ("use super::Observation;", 0),
-        ("use crate::reconcile::Observation;", 1),
-        ("use crate::{cli::Args};", 1),
+        ("use crate::Observation;", 1),
+        ("use renew_core::{decide::Plan};", 0),
+        ("use renew_core::{notices::Args};", 1),
     ] {
         assert_eq!(violations(&Graph::new(&example("", code))).len(), count, "{code}");
     }
@@ -277,8 +301,10 @@ fn may_import(from: &str, to: &str) -> bool {
         || LAYERS.iter().any(|(name, allowed)| *name == from && allowed.contains(&to))
 }
 
-fn layer(module: &str) -> &str {
-    module.split('/').next().unwrap_or(module)
+/// The layer of a path below `src`. The crates `stacks` and `reconcile` are one layer each.
+pub fn layer(path: &str) -> &str {
+    let inner = ["base/", "core/", "clients/"].iter().find_map(|it| path.strip_prefix(it));
+    inner.unwrap_or(path).split('/').next().unwrap_or(path)
 }
 
 fn child<'p>(folder: &str, path: &'p str) -> Option<&'p str> {
@@ -296,16 +322,16 @@ fn modules() -> BTreeMap<String, String> {
     let mut texts = BTreeMap::new();
     for (path, text) in sources("src") {
         let file = path.strip_prefix(&src).expect("in src").to_string_lossy();
-        let name = file.trim_end_matches(".rs").trim_end_matches("/mod");
+        let name = file.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib");
         texts.insert(if name == "lib" { "" } else { name }.to_owned(), text);
     }
     texts
 }
 
-/// A small crate with the given code in `observe.rs` and `observe/policy.rs`.
+/// Two small crates with the given code in `observe.rs` and `observe/policy.rs`.
 fn example(observe: &str, policy: &str) -> BTreeMap<String, String> {
     let texts = [
-        ("", "mod cli; mod reconcile;"),
+        ("core", "mod decide; mod notices;"),
         ("reconcile", "mod run; mod observe; pub use run::Run; pub use observe::Observation;"),
         ("reconcile/observe", &format!("mod policy; {observe}")),
         ("reconcile/observe/policy", policy),

@@ -4,12 +4,14 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::Audience::{Attended, Unattended};
 use super::{Audience, SyncOutput, choose_output};
-use crate::config::{self, Config};
-use crate::events::{self, Event, Findings, RunEvent};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::{Outcome, Report, ServiceReport};
-use crate::state::StateDir;
-use crate::state::events::reported;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::{self, Config};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::events::{self, Event, Finding, Findings, Role, RunEvent};
+use renew_core::state::StateDir;
+use renew_core::state::events::reported;
+use renew_core::state::record::faults::Fault;
+use renew_reconcile::{Outcome, Report, ServiceReport};
 
 struct Host {
     _dir: tempfile::TempDir,
@@ -77,7 +79,8 @@ fn a_problem_is_printed_when_it_begins_changes_and_ends() {
         let message = format!("not tried again: it failed at 12:05 UTC: {message}");
         Some(Problem::engine(Cause::Quarantined, message, "push another"))
     };
-    let busy = || Some(Problem::new(crate::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
+    let busy =
+        || Some(Problem::new(renew_base::problem::Trouble::Busy, Cause::Busy, "busy", "wait"));
     let host = Host::new();
     for (minute, report, audience, prints) in [
         (0, report(Outcome::Ok, None, "a"), Unattended, false),
@@ -115,7 +118,16 @@ fn a_second_failure_is_printed_once_each_time_it_begins() {
         (5, &["db", "web"], Unattended, second()),
         (6, &["web"], Unattended, SyncOutput::Nothing),
     ] {
-        let failures = Findings::exited(failing);
+        let all = failing.iter().enumerate().map(|(index, name)| Finding {
+            fault: Fault {
+                key: ServiceKey::new("shop", name),
+                reason: Cause::Exited.to_string(),
+                target: String::new(),
+            },
+            problem: Problem::engine(Cause::Exited, format!("{name} exited"), "look"),
+            role: if index == 0 { Role::Error } else { Role::Beside },
+        });
+        let failures = Findings { all: all.collect(), ..Findings::default() };
         let mut report = report(Outcome::Failed, Some(failures.all[0].problem.clone()), "a");
         report.services[0].remarks.get_or_insert_default().failures = failures;
         assert_eq!(host.sync(&report, &[], audience, minute), expected, "minute {minute}");

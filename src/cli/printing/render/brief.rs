@@ -3,9 +3,9 @@
 
 use crate::cli::printing::diagnostics::key_behind;
 use crate::cli::printing::group::{Detail, Item, Line, by_cause, distinct, partition, some_names};
-use crate::decide::plan::{Action, Gist, Reason, Step};
-use crate::problem::Problem;
-use crate::reconcile::{Report, ServiceReport};
+use renew_base::problem::Problem;
+use renew_core::decide::plan::{Action, Gist, Reason, Step};
+use renew_reconcile::{Report, ServiceReport};
 
 /// Notes beyond this number are counted.
 const NOTES_MAX: usize = 8;

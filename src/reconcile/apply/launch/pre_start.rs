@@ -17,22 +17,22 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::{Launched, Launcher, PreStart, Version, not_started};
-use crate::clients::Clients;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::docker::compose::Launch;
-use crate::docker::engine::{
+use crate::observe::engine_outage::is_up_since;
+use crate::observe::hooks::{is_overdue, still_running};
+use crate::report::STEP_LOG;
+use crate::verify::{POLL_INTERVAL, Verdict, Verdicts, poll_again};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::compose::Launch;
+use renew_clients::docker::engine::{
     Aliases, Container, ContainerId, Engine, EngineError, HOOK, Inspected, NewHook, State,
     has_begun,
 };
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::engine_outage::is_up_since;
-use crate::reconcile::observe::hooks::{is_overdue, still_running};
-use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::verify::{POLL_INTERVAL, Verdict, Verdicts, poll_again};
-use crate::stacks::model::hooks;
-use crate::sys::sha256::sha256;
-use crate::wait::Resumable;
+use renew_clients::wait::Resumable;
+use renew_core::decide::answers::Phase;
+use renew_stacks::model::hooks;
 
 /// The suffix for the name of a hook whose failure was reported. Its container stays for
 /// `docker logs`.

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::clients::Clients;
-use crate::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
-use crate::docker::engine::{Container, Inspected, State, past_runs};
-use crate::problem::Problem;
-use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::observe::condition::TERMINATED;
-use crate::reconcile::observe::engine_outage::{SETTLING, is_up_since};
-use crate::state::containers::health_baseline::HealthBaseline;
+use crate::observe::condition::TERMINATED;
+use crate::observe::engine_outage::{SETTLING, is_up_since};
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, State, past_runs};
+use renew_core::decide::verdict::exits::{Ending, ExitLog, Phase, SeenExit};
+use renew_core::state::containers::health_baseline::HealthBaseline;
 
 /// The default of `verify.soak`, for a container that may belong to any service or to none.
 pub const USUAL_SOAK: Duration = Duration::from_secs(10);

@@ -5,25 +5,25 @@
 
 use super::crash_loop::{USUAL_SOAK, exits, has_just_started, is_loop};
 use super::waived_checks::runs_unchecked;
-use crate::answers::{Incident, IncidentKind};
-use crate::clients::Clients;
-use crate::decide::answers::Health;
-use crate::decide::plan::{ServiceKey, StopTool};
-use crate::docker::engine::{Container, Inspected, RestartPolicy, State};
-use crate::problem::Problem;
-use crate::problem::foreign::engine::{StatusText, shows_health, shows_success};
-use crate::reconcile::observe::condition::{is_server, left_down, was_stopped_on_purpose};
-use crate::state::Record;
+use crate::observe::condition::{is_server, left_down, was_stopped_on_purpose};
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::{StatusText, shows_health, shows_success};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Inspected, RestartPolicy, State};
+use renew_core::answers::{Incident, IncidentKind};
+use renew_core::decide::answers::Health;
+use renew_core::decide::plan::{ServiceKey, StopTool};
+use renew_core::state::Record;
 
 /// How a container fares.
-pub(in crate::reconcile::observe) struct Examination {
+pub(in crate::observe) struct Examination {
     pub health: Health,
     pub incident: Option<Incident>,
 }
 
 /// Says which containers are worth an inspection. The others are judged from the engine's list.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Depth {
+pub enum Depth {
     /// Those that are down, or have just started.
     Present,
     /// All, which also finds the restarts that are over.
@@ -31,7 +31,7 @@ pub(crate) enum Depth {
 }
 
 /// The health of a container as far as the engine's list shows it.
-pub(crate) fn as_listed(record: &Record, container: &Container) -> Health {
+pub fn as_listed(record: &Record, container: &Container) -> Health {
     let status = &container.status;
     let has_completed = || {
         let past = record.service(&container.key());

@@ -8,21 +8,21 @@
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::clients::Clients;
-use crate::config::Service;
-use crate::config::value::choice::UpdateOrder;
-use crate::decide::answers::Health;
-use crate::decide::plan::ServiceKey;
-use crate::decide::waves::Condition;
-use crate::docker::engine::{Container, Healthcheck, Inspected, State};
-use crate::problem::Problem;
-use crate::problem::foreign::engine::{StatusText, shows_health};
-use crate::secrets::hide;
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
-use crate::state::containers::health_baseline::{Checks, Debt, FailingCheck};
-use crate::sys::sha256::sha256;
-use crate::text::sanitize::one_line;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::{StatusText, shows_health};
+use renew_base::secrets::hide;
+use renew_base::sys::sha256::sha256;
+use renew_base::text::sanitize::one_line;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, Healthcheck, Inspected, State};
+use renew_core::config::Service;
+use renew_core::config::value::choice::UpdateOrder;
+use renew_core::decide::answers::Health;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::waves::Condition;
+use renew_core::state::Record;
+use renew_core::state::containers::health_baseline::{Checks, Debt, FailingCheck};
+use renew_stacks::stack::Stacks;
 
 /// The time for which a check must fail before it is waived, unless it failed at the takeover.
 const HOPELESS_AFTER: TimeDelta = TimeDelta::days(1);

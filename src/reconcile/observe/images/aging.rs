@@ -17,19 +17,19 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, Utc};
 
 use super::local_image::{is_here, suits};
-use crate::clients::{Clients, LookupFailureKind};
-use crate::decide::plan::{
+use renew_base::problem::Problem;
+use renew_clients::connections::{Clients, LookupFailureKind};
+use renew_clients::docker::reference::Reference;
+use renew_core::decide::plan::{
     ContainerFact, Desired, DesiredService, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey,
 };
-use crate::decide::waves::reachable;
-use crate::docker::reference::Reference;
-use crate::problem::Problem;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::builds::Sources;
-use crate::state::{Record, SeenTag, ServiceRecord};
+use renew_core::decide::waves::reachable;
+use renew_core::state::{Record, SeenTag, ServiceRecord};
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::builds::Sources;
 
 /// The compose services with a minimum age, by the reference that it applies to.
-pub(in crate::reconcile::observe) struct Aging<'a>(BTreeMap<&'a str, Vec<User<'a>>>);
+pub(in crate::observe) struct Aging<'a>(BTreeMap<&'a str, Vec<User<'a>>>);
 
 /// A compose service that runs an image, or is built from it.
 struct User<'a> {
@@ -240,7 +240,7 @@ impl User<'_> {
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(crate) fn present_image(
+pub fn present_image(
     clients: &Clients<'_>,
     key: &ServiceKey,
     declared: &DesiredService,

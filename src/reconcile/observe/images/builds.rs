@@ -10,19 +10,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clients::Clients;
-use crate::config::{ImageCheck, Service};
-use crate::decide::plan::{BuildFact, Builder, Changes, Desired, ImageFact, Registry};
-use crate::docker::reference::Reference;
-use crate::key_text::KeyText;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::stacks::stack::builds::{Source, Sources};
-use crate::state::{BaseImages, BuiltImage, Recipe, Record};
-use crate::sys::sha256::sha256;
+use renew_base::key_text::KeyText;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_clients::docker::reference::Reference;
+use renew_core::config::{ImageCheck, Service};
+use renew_core::decide::plan::{BuildFact, Builder, Changes, Desired, ImageFact, Registry};
+use renew_core::state::{BaseImages, BuiltImage, Recipe, Record};
+use renew_stacks::stack::builds::{Source, Sources};
 
 /// The base images that renew pulls for its builds, each with the place to look for a newer one.
-pub(in crate::reconcile::observe) fn bases<'s>(
+pub(in crate::observe) fn bases<'s>(
     service: &Service,
     sources: &Sources<'s>,
 ) -> BTreeMap<&'s str, ImageCheck> {
@@ -43,7 +43,7 @@ pub(in crate::reconcile::observe) fn bases<'s>(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(in crate::reconcile::observe) fn compare(
+pub(in crate::observe) fn compare(
     clients: &Clients<'_>,
     sources: &Sources<'_>,
     record: &Record,
@@ -69,7 +69,7 @@ pub(in crate::reconcile::observe) fn compare(
 
 /// Lets each reference that renew builds stand for the image that fits the wanted sources, once
 /// that image is built. The engine's tag moves only when the image is deployed.
-pub(in crate::reconcile::observe) fn stage(
+pub(in crate::observe) fn stage(
     sources: &Sources<'_>,
     desired: &Desired,
     images: &mut BTreeMap<String, ImageFact>,

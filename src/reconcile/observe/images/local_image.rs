@@ -2,12 +2,12 @@
 //! image is still there, and whether it suits a platform. Observing, pulling and building share
 //! them, since a tag may move and a prune may remove an image at any time. Changes nothing.
 
-use crate::clients::Clients;
-use crate::decide::version::Claims;
-use crate::docker::engine::{ImageId, Platform};
-use crate::docker::reference::Reference;
-use crate::problem::{Cause, Problem};
-use crate::state::{Images, ServiceRecord};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ImageId, Platform};
+use renew_clients::docker::reference::Reference;
+use renew_core::decide::version::Claims;
+use renew_core::state::{Images, ServiceRecord};
 
 /// Parses the `image` of a compose service.
 ///
@@ -80,7 +80,7 @@ pub fn platform_of(past: &ServiceRecord) -> Option<&str> {
 }
 
 /// What the image with this id says of its version; nothing if it cannot be inspected.
-pub(crate) fn claims_of(clients: &Clients<'_>, reference: &str, id: &str) -> Claims {
+pub fn claims_of(clients: &Clients<'_>, reference: &str, id: &str) -> Claims {
     let image = clients.known_image(id).ok().flatten();
     image.map(|it| Claims::read(reference, &it.labels, &it.versions)).unwrap_or_default()
 }

@@ -12,15 +12,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::clients::{Clients, LookupFailure, LookupFailureKind};
-use crate::decide::plan::{ImageFact, Registry};
-use crate::docker::digest::Digest;
-use crate::docker::engine::{Image, ImageOrigin};
-use crate::docker::reference::{Named, Reference};
-use crate::state::{Images, Record};
+use renew_clients::connections::{Clients, LookupFailure, LookupFailureKind};
+use renew_clients::docker::digest::Digest;
+use renew_clients::docker::engine::{Image, ImageOrigin};
+use renew_clients::docker::reference::{Named, Reference};
+use renew_core::decide::plan::{ImageFact, Registry};
+use renew_core::state::{Images, Record};
 
 /// The origin of a local image.
-pub(in crate::reconcile::observe) enum Origin {
+pub(in crate::observe) enum Origin {
     Registry,
     ThisHost,
     /// Only the registry could tell, and it does not.
@@ -29,7 +29,7 @@ pub(in crate::reconcile::observe) enum Origin {
 
 /// Finds the origin of an `image` that is not the registry's `answer` for its `tag`. It is known
 /// from the record or the engine, or else by whether the registry has the image's own digest.
-pub(in crate::reconcile::observe) fn of(
+pub(in crate::observe) fn of(
     clients: &Clients<'_>,
     tag: &Named,
     image: &Image,
@@ -117,10 +117,7 @@ fn by_engine(clients: &Clients<'_>, image: &Image) -> Option<ImageOrigin> {
 
 /// Records which images a registry has confirmed as its own, since it may drop them once their tags
 /// have moved on, and which images were made here. Forgets the images that are no longer needed.
-pub(in crate::reconcile::observe) fn note(
-    record: &mut Record,
-    images: &BTreeMap<String, ImageFact>,
-) {
+pub(in crate::observe) fn note(record: &mut Record, images: &BTreeMap<String, ImageFact>) {
     let mut needed: BTreeSet<String> = record.needed_images().map(str::to_owned).collect();
     for fact in images.values() {
         let Some(id) = &fact.local_id else { continue };

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use chrono::Local;
 
-use crate::config::Config;
-use crate::decide::version::name_and_tag;
-use crate::events::{self, Event};
-use crate::problem::Problem;
-use crate::state::Quarantine;
-use crate::state::StateDir;
-use crate::state::outdated::{LastCheck, TagEntry, TagReport, TagState};
+use renew_base::problem::Problem;
+use renew_core::config::Config;
+use renew_core::decide::version::name_and_tag;
+use renew_core::events::{self, Event};
+use renew_core::state::Quarantine;
+use renew_core::state::StateDir;
+use renew_core::state::outdated::{LastCheck, TagEntry, TagReport, TagState};
 
 const REASON: &str = "newer_tags";
 /// What fits into a notice beside its last sentence.
@@ -20,7 +20,7 @@ const LIST_BYTES_MAX: usize = 1000;
 ///
 /// # Errors
 /// Fails if the report cannot be stored.
-pub(crate) fn announce_outdated(config: &Config, report: TagReport) -> Result<(), Problem> {
+pub fn announce_outdated(config: &Config, report: TagReport) -> Result<(), Problem> {
     let state = StateDir::at(&config.state_dir);
     let mut last = LastCheck::of(&state).unwrap_or_default();
     if let Some(message) = message(&state, &take_news(&mut last, &report)) {
@@ -105,7 +105,7 @@ mod tests {
             serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
                 .unwrap();
         let golden = include_str!("../../../../tests/golden/service-record-v1-left.json");
-        let mut record: crate::state::Record = serde_json::from_str(golden).unwrap();
+        let mut record: renew_core::state::Record = serde_json::from_str(golden).unwrap();
         let of_shop = record.quarantine.get_mut("shop").unwrap();
         let mut failure = of_shop["web"][0].clone();
         failure.target.image = "postgres:17.5".to_owned();

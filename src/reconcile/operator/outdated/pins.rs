@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::config::Service;
-use crate::config::stack_settings::{KEY, excluded_from_outdated};
-use crate::decide::tag_order::Successors;
-use crate::decide::version::name_and_tag;
-use crate::docker::engine::Platform;
-use crate::docker::reference::{Named, Reference};
-use crate::reconcile::context::Context;
-use crate::secrets::{self, hide};
-use crate::stacks::stack::secrets::of_service;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::outdated::{TagEntry, TagState};
-use crate::text::dotenv::assignments;
-use crate::text::yaml::Yaml;
+use crate::context::Context;
+use renew_base::secrets::{self, hide};
+use renew_base::text::dotenv::assignments;
+use renew_base::text::yaml::Yaml;
+use renew_clients::docker::engine::Platform;
+use renew_clients::docker::reference::{Named, Reference};
+use renew_core::config::Service;
+use renew_core::config::stack_settings::{KEY, excluded_from_outdated};
+use renew_core::decide::tag_order::Successors;
+use renew_core::decide::version::name_and_tag;
+use renew_core::state::outdated::{TagEntry, TagState};
+use renew_stacks::stack::secrets::of_service;
+use renew_stacks::stack::{Stack, Stacks};
 
 /// An image whose tag can be compared.
 pub struct Pin {

@@ -10,14 +10,14 @@ use std::time::Duration;
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
 
 use super::pins::Pin;
-use crate::clients::Clients;
-use crate::decide::tag_order::Candidates;
-use crate::decide::version::Claims;
-use crate::docker::engine::Platform;
-use crate::docker::reference::{HUB, Named, Reference};
-use crate::docker::registry::{ImageFacts, Presence, RegistryClient};
-use crate::state::StateDir;
-use crate::state::outdated::{RegistryMemory, SeenImage, TagEntry, TagState};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Platform;
+use renew_clients::docker::reference::{HUB, Named, Reference};
+use renew_clients::docker::registry::{ImageFacts, Presence, RegistryClient};
+use renew_core::decide::tag_order::Candidates;
+use renew_core::decide::version::Claims;
+use renew_core::state::StateDir;
+use renew_core::state::outdated::{RegistryMemory, SeenImage, TagEntry, TagState};
 
 /// No run waits for these requests, and a page can be large.
 const TIMEOUT: Duration = Duration::from_secs(30);

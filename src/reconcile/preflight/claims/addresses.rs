@@ -5,16 +5,16 @@
 use std::net::IpAddr;
 
 use super::Claim;
-use crate::decide::plan::Step;
-use crate::docker::engine::NetworkInspected;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::lookup::{Candidate, Preflight, describe_container};
-use crate::reconcile::preflight::networks::pools;
-use crate::stacks::model::network::addresses::{Address, fixed};
-use crate::sys::net::http::Cidr;
+use crate::preflight::lookup::{Candidate, Preflight, describe_container};
+use crate::preflight::networks::pools;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::net::http::Cidr;
+use renew_clients::docker::engine::NetworkInspected;
+use renew_core::decide::plan::Step;
+use renew_stacks::model::network::addresses::{Address, fixed};
 
 /// Reports the first fixed address that is not available.
-pub(in crate::reconcile::preflight) fn check(
+pub(in crate::preflight) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
@@ -48,7 +48,7 @@ pub(in crate::reconcile::preflight) fn check(
 }
 
 /// Finds a fixed address in an existing `network` that none of its subnets has.
-pub(in crate::reconcile::preflight) fn outside(
+pub(in crate::preflight) fn outside(
     candidate: &Candidate<'_>,
     network: &NetworkInspected,
 ) -> Option<IpAddr> {

@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 
 use super::Claim;
-use crate::clients::Clients;
-use crate::docker::engine::{Container, ContainerId};
-use crate::problem::Problem;
-use crate::stacks::model::storage::data::{Data, written};
-use crate::sys::net::ports::Port;
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::Port;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, ContainerId};
+use renew_stacks::model::storage::data::{Data, written};
 
 /// The most ports that a request to the engine names.
 pub(super) const FILTERED_MAX: usize = 64;
@@ -57,7 +57,7 @@ pub fn may_be_held(
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(in crate::reconcile::preflight) fn mounting(
+pub(in crate::preflight) fn mounting(
     clients: &Clients<'_>,
     data: &[Data],
 ) -> Result<Vec<Container>, Problem> {

@@ -2,13 +2,13 @@
 //! removed the old container.
 
 use super::Claim;
-use crate::docker::engine::ContainerId;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::lookup::{Candidate, Preflight, describe_container};
-use crate::stacks::model::variables::plain;
+use crate::preflight::lookup::{Candidate, Preflight, describe_container};
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::ContainerId;
+use renew_stacks::model::variables::plain;
 
 /// Reports a container of another compose service that has the name and keeps it.
-pub(in crate::reconcile::preflight) fn check(
+pub(in crate::preflight) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {

@@ -6,16 +6,16 @@ use std::cell::LazyCell;
 
 use super::Claim;
 use super::holders::FILTERED_MAX;
-use crate::decide::plan::Step;
-use crate::docker::engine::{Container, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::lookup::{Candidate, Preflight, describe_container};
-use crate::stacks::model::network::ports::wanted;
-use crate::sys;
-use crate::sys::net::ports::{Holder, Port};
+use crate::preflight::lookup::{Candidate, Preflight, describe_container};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys;
+use renew_base::sys::net::ports::{Holder, Port};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::Step;
+use renew_stacks::model::network::ports::wanted;
 
 /// Reports the first port that is not available.
-pub(in crate::reconcile::preflight) fn check(
+pub(in crate::preflight) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {

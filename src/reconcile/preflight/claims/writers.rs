@@ -5,16 +5,16 @@
 use serde_json::Value;
 
 use super::holders::mounting;
-use crate::clients::Clients;
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::Container;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::orphans::is_stopped_orphan;
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::data::{Data, reaches, written_by};
-use crate::stacks::stack::own;
-use crate::state::{ServiceRecord, StateDir};
+use crate::observe::Observation;
+use crate::observe::orphans::is_stopped_orphan;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::{ServiceRecord, StateDir};
+use renew_stacks::model::Model;
+use renew_stacks::model::storage::data::{Data, reaches, written_by};
+use renew_stacks::stack::own;
 
 /// The data of a `definition` that no container of the compose service has now.
 pub fn unmounted(

@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Obstacles, as_a_whole, before_pull, possible, replanned};
-use crate::decide::plan::{
+use crate::images::UnavailableImages;
+use crate::preflight::Blocked;
+use crate::preflight::vetoes::{Source, Vetoes};
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::{
     Action, Desired, DesiredService, DesiredStack, ImagePair, Lifetime, Mounts, Observed, Policy,
     Reason, Renamed, ServiceKey, Step,
 };
-use crate::decide::waves::{Condition, Dependencies};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::vetoes::{Source, Vetoes};
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::{ProjectRecord, Record, ServiceRecord};
+use renew_core::decide::waves::{Condition, Dependencies};
+use renew_core::state::{ProjectRecord, Record, ServiceRecord};
+use renew_stacks::source::unmoved::Unmoved;
 
 pub fn action(name: &str, step: Step) -> Action {
     Action {

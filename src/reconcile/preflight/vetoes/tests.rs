@@ -2,9 +2,9 @@
 
 use super::Source::*;
 use super::{Extent, Source, Vetoes};
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::obstacles::tests::{action, again, failed, pulling};
+use crate::preflight::obstacles::tests::{action, again, failed, pulling};
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::{Action, ServiceKey, Step};
 
 /// The sources of errors from the first to the last, each with what it keeps.
 const SOURCES: &[(Source, &str)] = &[

@@ -7,16 +7,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::handover_sequence::new_data;
-use crate::reconcile::preflight::obstacles::{Obstacles, possible};
-use crate::reconcile::preflight::vetoes::Extent;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::declared;
+use crate::preflight::Blocked;
+use crate::preflight::handover_sequence::new_data;
+use crate::preflight::obstacles::{Obstacles, possible};
+use crate::preflight::vetoes::Extent;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::declared;
 
 /// Collects all obstacles to a plan.
 pub fn obstacles<'a>(plan: &'a Plan, unmoved: &'a Unmoved) -> Obstacles<'a> {
@@ -87,7 +87,7 @@ pub fn mark(actions: &mut [Action], blocked: &Blocked) {
             let headline = problem.message.lines().next();
             let why = headline.filter(|_| problem.cause == Cause::BuildFailed);
             let why = format!("{}: {}", problem.cause, why.unwrap_or(&problem.message));
-            crate::decide::plan::blocked(action, &why);
+            renew_core::decide::plan::blocked(action, &why);
             action.gist = Gist::Obstacle(problem.cause.to_string());
         }
     }

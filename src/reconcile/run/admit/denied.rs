@@ -12,18 +12,18 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::{git_wins, written_files};
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::declared;
-use crate::text::sanitize::shell_word;
+use crate::preflight::Blocked;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::files::{git_wins, written_files};
+use renew_base::problem::{Cause, Problem};
+use renew_base::text::sanitize::shell_word;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::declared;
 
 /// Reports the first file of the service that cannot be updated, if its files are about to move.
 pub fn veto(scope: RunScope<'_>, plan: &mut Plan) {

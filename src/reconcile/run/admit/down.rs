@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use super::handover::{PredictRun, waiting_givers};
 use super::preflight::denied_privileges;
 use super::{missing_images, networks};
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
-use crate::problem::Problem;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::settled::is_refused_elsewhere;
-use crate::state::Record;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::settled::is_refused_elsewhere;
+use renew_base::problem::Problem;
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
+use renew_core::state::Record;
 
 /// Finds the compose services that are down and cannot follow git, and plans to heal them. Those
 /// that this run has `tried` already are left out.

@@ -24,18 +24,18 @@
 use std::time::Duration;
 
 use super::{preflight, shared_resources};
-use crate::config::Service;
-use crate::decide::plan::{Action, Step};
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::context::Context;
-use crate::reconcile::handover::exchange::{Exchange, PredictedRun};
-use crate::reconcile::handover::partners;
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::{Blocked, Preflight, may_be_held};
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::wait::{LockWait, Resumable};
+use crate::context::Context;
+use crate::handover::exchange::{Exchange, PredictedRun};
+use crate::handover::partners;
+use crate::preflight::quorum_gate::stops;
+use crate::preflight::{Blocked, Preflight, may_be_held};
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Problem, Trouble};
+use renew_clients::wait::{LockWait, Resumable};
+use renew_core::config::Service;
+use renew_core::decide::plan::{Action, Step};
 
 /// How long a run that is part of a handover waits for the lock of its own service.
 pub const PARTNER_TIMEOUT: Duration = Duration::from_secs(60);

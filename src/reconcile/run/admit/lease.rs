@@ -8,20 +8,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::LeaseUrl;
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
-use crate::lease::{Slot, SlotOutlook, TURN_MAX};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::report::Outcome;
-use crate::reconcile::run::check::Check;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::StoredKey::Known;
-use crate::state::{History, Record};
+use crate::preflight::quorum_gate::stops;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::report::Outcome;
+use crate::run::check::Check;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_clients::lease::{Slot, SlotOutlook, TURN_MAX};
+use renew_core::config::LeaseUrl;
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
+use renew_core::state::StoredKey::Known;
+use renew_core::state::{History, Record};
 
 /// Takes the slot if the plan needs it. Without it, the plan is cut down to healing the current
 /// release.

@@ -7,16 +7,16 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::decide::plan::Action;
-use crate::git::objects::tracked;
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::storage::opened::path_of;
-use crate::stacks::stack::{Stack, declared};
+use crate::preflight::Blocked;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::git::objects::tracked;
+use renew_core::decide::plan::Action;
+use renew_stacks::model::storage::opened::path_of;
+use renew_stacks::stack::{Stack, declared};
 
 /// Finds the `actions` that would create the first containers in the new folder, if one of them
 /// lacks a file that has stayed behind. They all wait, or a part of the stack would run twice.

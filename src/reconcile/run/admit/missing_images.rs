@@ -4,13 +4,13 @@
 //! through the same step of version. If the new image of `api` is missing, `worker` waits too. This
 //! check of the admit step runs after the pulls, and only changes the plan.
 
-use crate::decide::effective_version::{EffectiveVersion, Why};
-use crate::decide::plan::{Action, Step};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
+use crate::preflight::Blocked;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::effective_version::{EffectiveVersion, Why};
+use renew_core::decide::plan::{Action, Step};
+use renew_core::state::Record;
 
 /// Plans again without the changes that are tied to a missing image. A rollback pulls no new image,
 /// so there every image that would need a pull counts as missing.

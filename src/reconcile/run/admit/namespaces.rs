@@ -4,16 +4,16 @@
 //! Without the host's network namespace, for example, `health.local_url` would not reach this host,
 //! and so could not verify a change. This is a check of the admit step, and changes nothing.
 
-use crate::config::Check;
-use crate::decide::plan::{Action, Step};
-use crate::docker::own_container::require_namespace;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::sites::named;
-use crate::sys::container::{self, Namespace};
+use crate::preflight::Blocked;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::sites::named;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_base::sys::container::{self, Namespace};
+use renew_clients::docker::own_container::require_namespace;
+use renew_core::config::Check;
+use renew_core::decide::plan::{Action, Step};
 
 /// Finds the `actions` that could not be carried out or verified as configured. Only a signal or a
 /// replacement that follows git counts, so healing is never among them.

@@ -5,16 +5,14 @@
 //! step looks at all actions together, after the checks of single containers. It changes nothing.
 
 use super::blocked;
-use crate::decide::plan::{Action, ServiceKey};
-use crate::problem::Problem;
-use crate::reconcile::apply::changed_networks::changes_topology;
-use crate::reconcile::preflight::changed_networks::{
-    Recreation, blocked_by_fixed_address, examine,
-};
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::preflight::{Blocked, Preflight};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
+use crate::apply::changed_networks::changes_topology;
+use crate::preflight::changed_networks::{Recreation, blocked_by_fixed_address, examine};
+use crate::preflight::vetoes::Source;
+use crate::preflight::{Blocked, Preflight};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::{Action, ServiceKey};
 
 /// Vetoes the compose services that cannot be created because a network has to stay as it is. Their
 /// old containers stay too, and may keep a further network from going, so the check repeats until

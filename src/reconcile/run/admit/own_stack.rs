@@ -5,23 +5,23 @@
 //! the helper it prepares the stop of the daemon.
 
 use super::blocked;
-use crate::clients::tracker::Doing;
-use crate::config::Service;
-use crate::decide::answers::Phase;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::helper::{self, task::HelperTask};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::skipped_rollback::hindrance;
-use crate::stacks::stack::own;
-use crate::state::Record;
-use crate::state::runs::running_change::RunningChange;
-use crate::sys::sha256::sha256;
-use crate::wait::{Halt, LockWait, Resumable};
+use crate::helper::{self, task::HelperTask};
+use crate::preflight::Blocked;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::skipped_rollback::hindrance;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::wait::{Halt, LockWait, Resumable};
+use renew_core::config::Service;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_core::state::Record;
+use renew_core::state::runs::running_change::RunningChange;
+use renew_stacks::stack::own;
 
 /// renew's own compose service, if it is a part of this service and a helper updates it.
 fn key_in(scope: RunScope<'_>, plan: &Plan) -> Option<ServiceKey> {

@@ -5,15 +5,15 @@
 //! right afterwards, which repairs that, but a paused service is not repaired. This is a check of
 //! the admit step, and changes nothing.
 
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Parent, Step};
-use crate::docker::engine::{Container, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::pause::paused;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::sharing::ties;
+use crate::preflight::Blocked;
+use crate::run::pause::paused;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, Parent, Step};
+use renew_stacks::model::sharing::ties;
 
 /// Finds the `actions` that would take a namespace from a running container of a paused service. A
 /// repair, such as replacing an unhealthy container, goes ahead.

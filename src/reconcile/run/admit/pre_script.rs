@@ -3,16 +3,16 @@
 //! of the admit step, so the script hears only of actions that have passed the other checks.
 
 use super::blocked;
-use crate::decide::plan::Action;
-use crate::decide::snapshots::Method;
-use crate::problem::Problem;
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::snapshots::snapshot_need;
-use crate::reconcile::scripts::Scripts;
+use crate::preflight::quorum_gate::stops;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::snapshots::snapshot_need;
+use crate::scripts::Scripts;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::Action;
+use renew_core::decide::snapshots::Method;
 
 /// Runs the script, provided that a running container would stop to follow git or a snapshot is
 /// due.

@@ -8,27 +8,27 @@
 use super::{
     blocked, denied, left_files, missing_images, namespaces, own_stack, paused_dependents, writers,
 };
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Reason, ServiceKey};
-use crate::docker::engine::ContainerId;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::apply::sequence::blocked_by_unhealthy;
-use crate::reconcile::preflight::accepted::refuses;
-use crate::reconcile::preflight::exposure::not_accepted;
-use crate::reconcile::preflight::handover_sequence::{inner_handovers, unready};
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::preflight::{Blocked, Preflight};
-use crate::reconcile::run::images::pull_jobs;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::snapshots::snapshot_need;
-use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::files::stack_files::KeptFiles;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::Stack;
-use crate::stacks::stack::containment::not_allowed;
-use crate::state::Record;
-use crate::wait::{LockWait, Resumable};
+use crate::apply::sequence::blocked_by_unhealthy;
+use crate::preflight::accepted::refuses;
+use crate::preflight::exposure::not_accepted;
+use crate::preflight::handover_sequence::{inner_handovers, unready};
+use crate::preflight::vetoes::{Extent, Source};
+use crate::preflight::{Blocked, Preflight};
+use crate::run::images::pull_jobs;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::snapshots::snapshot_need;
+use crate::run::targets::Target;
+use crate::run::targets::files::stack_files::KeptFiles;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::ContainerId;
+use renew_clients::wait::{LockWait, Resumable};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Reason, ServiceKey};
+use renew_core::state::Record;
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::stack::Stack;
+use renew_stacks::stack::containment::not_allowed;
 
 /// Finds the handovers within the plan, in which one compose service gives a port, a name, an
 /// address or data to another. If one side cannot change, the other side gets a veto too.

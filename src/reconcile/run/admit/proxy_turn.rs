@@ -17,31 +17,29 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::handover::postpone;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey};
-use crate::decide::quarantine::Difference;
-use crate::problem::Problem;
-use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::behind::behind;
-use crate::reconcile::run::images::builds;
-use crate::reconcile::run::pause;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::sites::{
-    self, changed_by, changed_proxies, logins, of_others_where, others,
-};
-use crate::reconcile::run::targets::{Target, difference};
-use crate::reconcile::sites::are_checked;
-use crate::reconcile::sites::changes::is_changing;
-use crate::reconcile::sites::named;
-use crate::reconcile::sites::proxies::Proxies;
-use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
-use crate::state::Record;
-use crate::state::runs::running_change::{ProxyTurn, RunningChange};
-use crate::wait::Resumable;
+use crate::report::STEP_LOG;
+use crate::run::applied::Applied;
+use crate::run::behind::behind;
+use crate::run::images::builds;
+use crate::run::pause;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::sites::{self, changed_by, changed_proxies, logins, of_others_where, others};
+use crate::run::targets::{Target, difference};
+use crate::sites::are_checked;
+use crate::sites::changes::is_changing;
+use crate::sites::named;
+use crate::sites::proxies::Proxies;
+use crate::verify::{POLL_INTERVAL, poll_again};
+use renew_base::problem::Problem;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::wait::Resumable;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::decide::quarantine::Difference;
+use renew_core::state::Record;
+use renew_core::state::runs::running_change::{ProxyTurn, RunningChange};
 
 /// How long past its timeout a run waits for a verdict that is about to come. A bad change is found
 /// out only after a `verify.timeout` of its own, with a restart and a last request on top.

@@ -8,17 +8,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::plan::Step;
-use crate::docker::engine::Container;
-use crate::problem::Problem;
-use crate::reconcile::observe::hooks::{is_disturbed_by, is_overdue, running};
-use crate::reconcile::report::STEP_LOG;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::verify::{POLL_INTERVAL, poll_again};
-use crate::wait::Resumable;
+use crate::observe::hooks::{is_disturbed_by, is_overdue, running};
+use crate::report::STEP_LOG;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::verify::{POLL_INTERVAL, poll_again};
+use renew_base::problem::Problem;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::Container;
+use renew_clients::wait::Resumable;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::plan::Step;
 
 /// How long the wait goes on after a hook has ended, so that a compose that was run by hand can
 /// start the next hook or the container.

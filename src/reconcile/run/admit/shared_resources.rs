@@ -6,14 +6,14 @@
 //! rolled back. So each run tells the queue which resources it owns (may change) and uses, and
 //! waits for an unfinished run if one of the two owns a resource that the other owns or uses.
 
-use crate::decide::plan::{Parent, Step};
-use crate::reconcile::apply::changed_networks;
-use crate::reconcile::context::run_queue::SharedResources;
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::report::Gate;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::providers::containers_of;
+use crate::apply::changed_networks;
+use crate::context::run_queue::SharedResources;
+use crate::preflight::quorum_gate::stops;
+use crate::report::Gate;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_core::decide::plan::{Parent, Step};
+use renew_stacks::stack::providers::containers_of;
 
 /// Stands for all subnets of the host. A run that recreates a network owns it and every run uses
 /// it, so that the old subnet is still free if a rollback needs it back.

@@ -7,18 +7,18 @@
 //! off, as by a quarantine, and makes way when `caddy` gets another try. The note goes once `caddy`
 //! is part of a release. This module changes no container.
 
-use crate::config::Service;
-use crate::decide::plan::{Action, Step};
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::handover::exchange::PredictedRun;
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::run::admit::handover::PredictRun;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
-use crate::state::record::succession::{Succession, Successor};
+use crate::context::Context;
+use crate::handover::exchange::PredictedRun;
+use crate::preflight::vetoes::Source;
+use crate::run::admit::handover::PredictRun;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::Service;
+use renew_core::decide::plan::{Action, Step};
+use renew_core::state::Record;
+use renew_core::state::record::succession::{Succession, Successor};
 
 /// Notes the `successors` in the record of a stack that is about to be removed, together with its
 /// release. A stack that has no release has nothing to come back to, and gets no note.

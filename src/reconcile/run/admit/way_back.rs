@@ -11,24 +11,24 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{blocked, lease, pre_script, preflight};
-use crate::decide::needs::Keys;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Reason, Step};
-use crate::decide::snapshots::{DataTies, Role};
-use crate::docker::engine::Container;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::snapshots::data_rollback;
-use crate::reconcile::run::targets::files::written_files;
-use crate::reconcile::snapshots::members::is_of_release;
-use crate::reconcile::snapshots::obstacles::check_users;
-use crate::reconcile::snapshots::users::Users;
-use crate::state::{DataCopy, OrderStage, Record};
-use crate::text::list::join_first;
+use crate::observe::images::local_image::is_here;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::snapshots::data_rollback;
+use crate::run::targets::files::written_files;
+use crate::snapshots::members::is_of_release;
+use crate::snapshots::obstacles::check_users;
+use crate::snapshots::users::Users;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::text::list::join_first;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, Reason, Step};
+use renew_core::decide::snapshots::{DataTies, Role};
+use renew_core::state::{DataCopy, OrderStage, Record};
 
 /// The result of the check.
 pub enum WayBack {

@@ -25,27 +25,27 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::Service;
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
-use crate::docker::engine::{Container, ContainerId, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::context::Context;
-use crate::reconcile::handover::partners::stacks_of;
-use crate::reconcile::preflight::claims::writers;
-use crate::reconcile::preflight::handover_sequence::{FIX_THE_OTHER, resolution};
-use crate::reconcile::preflight::quorum_gate::QUORUM;
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::preflight::{Blocked, Claim, keeps};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::storage::data::Data;
-use crate::stacks::stack::{Stack, declared};
-use crate::state::containers::arrivals::Arrival;
-use crate::state::containers::{arrivals, left_running};
-use crate::state::runs::compared::{Compared, Position, remove_orphan};
-use crate::state::{ServiceLock, StoredKey};
-use crate::sys::sha256::sha256;
+use crate::context::Context;
+use crate::handover::partners::stacks_of;
+use crate::preflight::claims::writers;
+use crate::preflight::handover_sequence::{FIX_THE_OTHER, resolution};
+use crate::preflight::quorum_gate::QUORUM;
+use crate::preflight::vetoes::Source;
+use crate::preflight::{Blocked, Claim, keeps};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_clients::docker::engine::{Container, ContainerId, State};
+use renew_core::config::Service;
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
+use renew_core::state::containers::arrivals::Arrival;
+use renew_core::state::containers::{arrivals, left_running};
+use renew_core::state::runs::compared::{Compared, Position, remove_orphan};
+use renew_core::state::{ServiceLock, StoredKey};
+use renew_stacks::model::storage::data::Data;
+use renew_stacks::stack::{Stack, declared};
 
 /// Blocks the `actions` that would add a second writer. The containers in `leaving` count as gone.
 pub fn blocked(

@@ -1,9 +1,9 @@
 //! Archives the current release (the verified version of a service) right before a change replaces
 //! it, so that a rollback can return to it. Also says how many earlier releases are kept.
 
-use crate::problem::Problem;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::state::{Probation, Record, releases};
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_base::problem::Problem;
+use renew_core::state::{Probation, Record, releases};
 
 /// Archives the current release, unless it was never verified.
 pub fn add(scope: RunScope<'_>, record: &LockedRecord<'_>) -> Result<(), Problem> {

@@ -7,20 +7,20 @@
 
 use super::todo::Todo;
 use super::{Applying, Part, restarts};
-use crate::decide::effective_version::Waiter;
-use crate::decide::plan::Action;
-use crate::decide::snapshots::Method;
-use crate::problem::Problem;
-use crate::reconcile::apply::changed_networks;
-use crate::reconcile::preflight::handover_sequence::new_data;
-use crate::reconcile::preflight::obstacles::before_pull;
-use crate::reconcile::run::admit::{lease, preflight};
-use crate::reconcile::run::backoff;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::snapshots::snapshot_need;
-use crate::stacks::stack::declared;
-use crate::state::Record;
+use crate::apply::changed_networks;
+use crate::preflight::handover_sequence::new_data;
+use crate::preflight::obstacles::before_pull;
+use crate::run::admit::{lease, preflight};
+use crate::run::backoff;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::snapshots::snapshot_need;
+use renew_base::problem::Problem;
+use renew_core::decide::effective_version::Waiter;
+use renew_core::decide::plan::Action;
+use renew_core::decide::snapshots::Method;
+use renew_core::state::Record;
+use renew_stacks::stack::declared;
 
 /// Selects the starts that need not wait for the pulls.
 pub fn starts(

@@ -2,16 +2,16 @@
 //! `renew why` can show it. A rollback or a repair replaces such a container, and its log goes with
 //! it. Changes nothing.
 
-use crate::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
-use crate::docker::engine::{Container, LogTail, State, has_begun, log_tail};
-use crate::problem::Problem;
-use crate::problem::foreign::engine::StatusText;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::last_output::evidence;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::history::{ContainerEvidence, LINES_MAX, bound};
+use crate::observe::Observation;
+use crate::observe::last_output::evidence;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_clients::docker::engine::{Container, LogTail, State, has_begun, log_tail};
+use renew_core::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
+use renew_core::state::history::{ContainerEvidence, LINES_MAX, bound};
 
 /// Number of containers whose logs are read at once. Failures that come together share a cause.
 const CONTAINERS_MAX: usize = 5;
@@ -121,9 +121,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::{evidence, has_failed};
-    use crate::decide::plan::ContainerState;
-    use crate::docker::engine::{Container, ContainerId, Environment, ImageId, LogTail, State};
-    use crate::secrets::{self, Secrets};
+    use renew_base::secrets::{self, Secrets};
+    use renew_clients::docker::engine::{
+        Container, ContainerId, Environment, ImageId, LogTail, State,
+    };
+    use renew_core::decide::plan::ContainerState;
 
     fn container(state: State, status: &str) -> Container {
         Container {

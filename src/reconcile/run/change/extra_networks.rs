@@ -10,17 +10,17 @@
 //! git has declared that network or set `network_mode` meanwhile, the entry becomes
 //! `Heir::Rollback`: only a container that a rollback creates joins it.
 
-use crate::decide::plan::{Action, ServiceKey};
-use crate::docker::engine::{Container, State};
-use crate::events::Event;
-use crate::problem::Problem;
-use crate::reconcile::observe::extra_networks::{Fate, find, fixed_addresses, is_for, loss};
-use crate::reconcile::record::publish;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
-use crate::state::record::extra_network::{ExtraNetwork, Heir};
+use crate::observe::extra_networks::{Fate, find, fixed_addresses, is_for, loss};
+use crate::record::publish;
+use crate::report::ServiceReport;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::events::Event;
+use renew_core::state::Record;
+use renew_core::state::record::extra_network::{ExtraNetwork, Heir};
 
 /// Adds to `known` the extra networks of the compose services in `keys`, whose containers may be
 /// about to go.

@@ -24,24 +24,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Gist, ServiceKey};
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::moved_data::moves;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::files::stack_files::KeptFiles;
-use crate::reconcile::run::targets::files::{shared_files, stack_files};
-use crate::stacks::source::path_owners::{covers, overlaps};
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::source::worktree::going_back;
-use crate::stacks::stack::containment::moves::refuse_redirected_mounts;
-use crate::state::Record;
-use crate::state::record::pending::StackFiles;
+use crate::moved_data::moves;
+use crate::observe::Observation;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::targets::Target;
+use crate::run::targets::files::stack_files::KeptFiles;
+use crate::run::targets::files::{shared_files, stack_files};
+use renew_base::problem::{Problem, Trouble};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Gist, ServiceKey};
+use renew_core::state::Record;
+use renew_core::state::record::pending::StackFiles;
+use renew_stacks::source::path_owners::{covers, overlaps};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::source::worktree::going_back;
+use renew_stacks::stack::containment::moves::refuse_redirected_mounts;
 
 /// Moves the files of a service. They move forward only as far as no check has vetoed that. Returns
 /// the files that still differ from the target. If a move fails, the run only starts containers.

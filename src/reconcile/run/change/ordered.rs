@@ -14,23 +14,23 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::config::value::choice::FilesAction;
-use crate::decide::plan::ServiceKey;
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem, ask_for_output};
-use crate::reconcile::images::retain;
-use crate::reconcile::moved_data::moves;
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::snapshots::unattended::UNATTENDED_MAX;
-use crate::stacks::stack::upgrade::{PresentService, complete};
-use crate::state::snapshots::REPLACES;
-use crate::state::{
+use crate::images::retain;
+use crate::moved_data::moves;
+use crate::report::{Outcome, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::snapshots::unattended::UNATTENDED_MAX;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem, ask_for_output};
+use renew_core::config::value::choice::FilesAction;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::snapshots::REPLACES;
+use renew_core::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
     RollbackOrder, ServiceRecord, Standing, keep_networks, releases,
 };
+use renew_stacks::stack::upgrade::{PresentService, complete};
 
 /// Replaces the current release in the record by the ordered one, in memory only. Does nothing
 /// without an open order.

@@ -2,16 +2,16 @@
 //! start beside the old ones, and says so in the report. A fixed address, for example, makes the
 //! old container stop first after all. Both the apply and `renew plan` ask this. Changes nothing.
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::Action;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::handover_sequence::InnerHandover;
-use crate::reconcile::preflight::overlap::{OverlapCheck, Overlaps};
-use crate::reconcile::report::{Order, ServiceReport};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::overlap::restarted_with;
-use crate::stacks::stack::declared;
+use crate::preflight::handover_sequence::InnerHandover;
+use crate::preflight::overlap::{OverlapCheck, Overlaps};
+use crate::report::{Order, ServiceReport};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::Action;
+use renew_stacks::model::overlap::restarted_with;
+use renew_stacks::stack::declared;
 
 /// Decides which of the `actions` start first and which stop first, and enters that into the
 /// report. The `writers` of tracked files stop before the change.

@@ -12,25 +12,25 @@ use chrono::TimeDelta;
 
 use super::todo::Todo;
 use super::{Applying, Part};
-use crate::config::Mode;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ContainerState, Gist, ServiceKey, Step};
-use crate::decide::proxy_programs::{self, Lookup};
-use crate::decide::snapshots::Role;
-use crate::docker::compose::Launch;
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::apply::launch::Launcher;
-use crate::reconcile::apply::restart;
-use crate::reconcile::report::{STEP_LOG, ServiceReport};
-use crate::reconcile::run::applied::{Applied, DataStop};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::snapshots::snapshot_need;
-use crate::reconcile::snapshots::members::is_of_release;
-use crate::stacks::model::STOP_GRACE;
-use crate::state::{CopyStage, Record};
-use crate::wait::Resumable;
+use crate::apply::launch::Launcher;
+use crate::apply::restart;
+use crate::report::{STEP_LOG, ServiceReport};
+use crate::run::applied::{Applied, DataStop};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::snapshots::snapshot_need;
+use crate::snapshots::members::is_of_release;
+use renew_base::problem::Problem;
+use renew_clients::docker::compose::Launch;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::wait::Resumable;
+use renew_core::config::Mode;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ContainerState, Gist, ServiceKey, Step};
+use renew_core::decide::proxy_programs::{self, Lookup};
+use renew_core::decide::snapshots::Role;
+use renew_core::state::{CopyStage, Record};
+use renew_stacks::model::STOP_GRACE;
 
 /// Splits `todo` into phases. First come the starts of containers that have stopped for the
 /// snapshot and need nothing that changes, owners before clients. The change itself is the last

@@ -10,24 +10,24 @@
 use std::path::Path;
 
 use super::{extra_networks, ordered};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::apply::vacate;
-use crate::reconcile::moved_data::moves;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::admit::way_back::RestorePlan;
-use crate::reconcile::run::applied::{Applied, DataStop};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::snapshots::data_record;
-use crate::reconcile::snapshots::members::{Members, is_of_release};
-use crate::reconcile::snapshots::places::Places;
-use crate::reconcile::snapshots::users::Users;
-use crate::reconcile::snapshots::{candidates, git_repositories};
-use crate::stacks::model::storage::data::{mounted_by, written_at, written_by};
-use crate::stacks::source::target::position;
-use crate::state::repository::commits;
-use crate::state::{CopyStage, OrderStage, Record};
+use crate::apply::vacate;
+use crate::moved_data::moves;
+use crate::report::ServiceReport;
+use crate::run::admit::way_back::RestorePlan;
+use crate::run::applied::{Applied, DataStop};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::snapshots::data_record;
+use crate::snapshots::members::{Members, is_of_release};
+use crate::snapshots::places::Places;
+use crate::snapshots::users::Users;
+use crate::snapshots::{candidates, git_repositories};
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::state::repository::commits;
+use renew_core::state::{CopyStage, OrderStage, Record};
+use renew_stacks::model::storage::data::{mounted_by, written_at, written_by};
+use renew_stacks::source::target::position;
 
 /// Stores a pending order as begun, if it restores no data.
 pub fn without_data(

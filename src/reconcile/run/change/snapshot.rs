@@ -11,31 +11,29 @@
 use chrono::{DateTime, Utc};
 
 use super::restarts;
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::needs::Keys;
-use crate::decide::plan::Action;
-use crate::decide::snapshots::Method;
-use crate::docker::engine::Container;
-use crate::maps::IntoMap;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::apply::vacate;
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::report::{STEP_LOG, ServiceReport};
-use crate::reconcile::run::admit::blocked;
-use crate::reconcile::run::applied::{Applied, DataStop};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::snapshots::entries::entries;
-use crate::reconcile::run::snapshots::snapshot_need::{
-    SnapshotPlan, due, running_job, without_snapshot,
-};
-use crate::reconcile::run::snapshots::{data_record, forecast};
-use crate::reconcile::snapshots::copy::Copying;
-use crate::reconcile::snapshots::traffic::Traffic;
-use crate::reconcile::snapshots::{delete_unused, impossible};
-use crate::state::CopyStage;
-use crate::wait::{Halt, Resumable};
+use crate::apply::vacate;
+use crate::preflight::vetoes::Source;
+use crate::report::{STEP_LOG, ServiceReport};
+use crate::run::admit::blocked;
+use crate::run::applied::{Applied, DataStop};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::snapshots::entries::entries;
+use crate::run::snapshots::snapshot_need::{SnapshotPlan, due, running_job, without_snapshot};
+use crate::run::snapshots::{data_record, forecast};
+use crate::snapshots::copy::Copying;
+use crate::snapshots::traffic::Traffic;
+use crate::snapshots::{delete_unused, impossible};
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Problem, Trouble};
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::Container;
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::answers::Phase;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::Action;
+use renew_core::decide::snapshots::Method;
+use renew_core::state::CopyStage;
 
 /// The state of the step.
 #[derive(Default)]

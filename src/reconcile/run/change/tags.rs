@@ -7,14 +7,14 @@
 //! A tag belongs to the whole host. If the services `shop` and `wiki` both use `db:latest`, a move
 //! by one of them concerns the other too.
 
-use crate::decide::plan::Action;
-use crate::docker::reference::listed;
-use crate::problem::Problem;
-use crate::reconcile::images::{pulled_tags, tags};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
-use crate::state::Record;
+use crate::images::{pulled_tags, tags};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::targets::images::tags::{MoveKind, TagMove, moved_by_others, moves};
+use renew_base::problem::Problem;
+use renew_clients::docker::reference::listed;
+use renew_core::decide::plan::Action;
+use renew_core::state::Record;
 
 /// Puts each tag on the image that is to run once the actions are taken. The run calls this after
 /// it has stored the attempt, which is an entry in the service's state file that says what is about

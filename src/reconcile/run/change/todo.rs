@@ -5,18 +5,18 @@
 //! actions, as for a taken port, and it is known which files could not be updated. A container that
 //! needs such a file has to wait.
 
-use crate::decide::plan::{Action, Step};
-use crate::reconcile::preflight::handover_sequence::InnerHandover;
-use crate::reconcile::preflight::obstacles::possible;
-use crate::reconcile::preflight::overlap::Overlaps;
-use crate::reconcile::preflight::quorum_gate::stops;
-use crate::reconcile::preflight::vetoes::Extent;
-use crate::reconcile::run::admit::blocked;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::snapshots::snapshot_need;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::record::extra_network::ExtraNetwork;
+use crate::preflight::handover_sequence::InnerHandover;
+use crate::preflight::obstacles::possible;
+use crate::preflight::overlap::Overlaps;
+use crate::preflight::quorum_gate::stops;
+use crate::preflight::vetoes::Extent;
+use crate::run::admit::blocked;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::snapshots::snapshot_need;
+use renew_core::decide::plan::{Action, Step};
+use renew_core::state::record::extra_network::ExtraNetwork;
+use renew_stacks::source::unmoved::Unmoved;
 
 /// Actions that are ready to be applied.
 #[derive(Default)]

@@ -23,28 +23,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::pending::{changed_mounts, has_new_image};
-use crate::decide::answers::WaitsFor;
-use crate::decide::effective_version::{Decision, Why};
-use crate::decide::outcome::Gate;
-use crate::decide::plan::spared_orphans;
-use crate::decide::plan::{
+use crate::observe::health::as_stranger;
+use crate::preflight::vetoes::Source;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::files::stack_files;
+use crate::run::targets::{difference, networks};
+use crate::verify::Verdict;
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::disk::fs::{Stamp, real};
+use renew_base::sys::disk::path::is_yaml;
+use renew_core::decide::answers::WaitsFor;
+use renew_core::decide::effective_version::{Decision, Why};
+use renew_core::decide::outcome::Gate;
+use renew_core::decide::plan::spared_orphans;
+use renew_core::decide::plan::{
     Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, mark_unbuilt, withholds,
 };
-use crate::problem::foreign::engine::StatusText;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::observe::health::as_stranger;
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::stack_files;
-use crate::reconcile::run::targets::{difference, networks};
-use crate::reconcile::verify::Verdict;
-use crate::stacks::stack::own;
-use crate::state::runs::compared::{Basis, Compared, Position, Prospect, declarations, headline};
-use crate::state::{Record, StoredKey};
-use crate::sys::disk::fs::{Stamp, real};
-use crate::sys::disk::path::is_yaml;
+use renew_core::state::runs::compared::{
+    Basis, Compared, Position, Prospect, declarations, headline,
+};
+use renew_core::state::{Record, StoredKey};
+use renew_stacks::stack::own;
 
 /// The facts of a run at its end, from which the comparison is made.
 struct Ending<'a> {

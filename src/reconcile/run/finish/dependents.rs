@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Action, Step};
-use crate::docker::engine::Container;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::{Action, Step};
 
 /// Gives a run to each service that shares a namespace or the volumes of a container which this run
 /// has replaced or started. That run sees the damage in its own containers, and repairs it.

@@ -6,17 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, ServiceKey};
-use crate::events::{Finding, Findings, Role};
-use crate::key_text::KeyText;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::vetoes::Source;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::record::faults::Fault;
-use crate::state::{Quarantine, Record};
-use crate::sys::sha256::sha256;
+use crate::preflight::vetoes::Source;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::key_text::KeyText;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::sha256::sha256;
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::events::{Finding, Findings, Role};
+use renew_core::state::record::faults::Fault;
+use renew_core::state::{Quarantine, Record};
 
 /// Collects the failures of a run that has ended with this `record` and `error`.
 ///

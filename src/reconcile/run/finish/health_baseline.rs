@@ -9,22 +9,22 @@ use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
 
-use crate::decide::plan::ServiceKey;
-use crate::decide::verdict::RESTARTS_MAX;
-use crate::docker::engine::Container;
-use crate::problem::foreign::engine::StatusText;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::health::crash_loop::{exits, has_just_started, looping};
-use crate::reconcile::observe::health::waived_checks;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::verify::Verdict;
-use crate::reconcile::verify::coverage::waived_check;
-use crate::reconcile::verify::failure::{lack_of_memory, restarting, unhealthy};
-use crate::state::Record;
-use crate::state::containers::health_baseline::HealthBaseline;
+use crate::observe::health::crash_loop::{exits, has_just_started, looping};
+use crate::observe::health::waived_checks;
+use crate::report::ServiceReport;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::verify::Verdict;
+use crate::verify::coverage::waived_check;
+use crate::verify::failure::{lack_of_memory, restarting, unhealthy};
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::verdict::RESTARTS_MAX;
+use renew_core::state::Record;
+use renew_core::state::containers::health_baseline::HealthBaseline;
 
 /// Adds verdicts for failing containers that this run did not touch.
 ///

@@ -5,22 +5,22 @@
 //! again. Once the record is stored, this module tells people about such an orphan. It also forgets
 //! the stopped orphans that are gone or are part of the release again.
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Changes, Reason, ServiceKey, Step};
-use crate::decide::plan::{Orphans, Tenure};
-use crate::docker::engine::ContainerId;
-use crate::events::Event;
-use crate::problem::Problem;
-use crate::reconcile::apply::orphans::restore_policy;
-use crate::reconcile::record::publish;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::state::Record;
-use crate::state::containers::stopped_orphans;
-use crate::state::containers::stopped_orphans::Stage;
-use crate::state::runs::compared::remove_orphan;
+use crate::apply::orphans::restore_policy;
+use crate::record::publish;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::ContainerId;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Changes, Reason, ServiceKey, Step};
+use renew_core::decide::plan::{Orphans, Tenure};
+use renew_core::events::Event;
+use renew_core::state::Record;
+use renew_core::state::containers::stopped_orphans;
+use renew_core::state::containers::stopped_orphans::Stage;
+use renew_core::state::runs::compared::remove_orphan;
+use renew_stacks::model::storage::data::is_anonymous;
 
 /// Returns true if an action is about an orphan whose containers stay: the run has only stopped
 /// them, or had nothing to do.

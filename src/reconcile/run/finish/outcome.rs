@@ -6,21 +6,21 @@
 //! problems are added to the vetoes of the plan, which select the one to report.
 
 use super::{health_baseline, pending, release};
-use crate::decide::effective_version::Decision;
-use crate::decide::plan::Gist;
-use crate::decide::plan::{Reason, ServiceKey, Step};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::change::{evidence, host_files};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::sites::touches;
-use crate::reconcile::run::skipped_rollback::{command, not_rolled_back};
-use crate::reconcile::run::targets::{Target, waits};
-use crate::reconcile::verify::Verdict;
-use crate::state::{OrderStage, Record};
+use crate::preflight::vetoes::{Extent, Source};
+use crate::report::{Outcome, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::change::{evidence, host_files};
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::sites::touches;
+use crate::run::skipped_rollback::{command, not_rolled_back};
+use crate::run::targets::{Target, waits};
+use crate::verify::Verdict;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_core::decide::effective_version::Decision;
+use renew_core::decide::plan::Gist;
+use renew_core::decide::plan::{Reason, ServiceKey, Step};
+use renew_core::state::{OrderStage, Record};
 
 /// Looks for crash loops, stores the record, and gives the report its error. Returns the result.
 pub fn record(

@@ -9,24 +9,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::decide::effective_version::Decision;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Registry, ServiceKey};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::images::local_image::parse;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::stack_files;
-use crate::reconcile::run::targets::{Target, difference};
-use crate::stacks::source::path_owners::overlaps;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::{Stack, declared};
-use crate::state::record::pending::{
+use crate::observe::images::local_image::parse;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::files::stack_files;
+use crate::run::targets::{Target, difference};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::sha256::sha256;
+use renew_core::decide::effective_version::Decision;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Registry, ServiceKey};
+use renew_core::state::record::pending::{
     Declaration, Pending, PendingChange, StackFiles, use_renew_compose,
 };
-use crate::state::{Record, ServiceRecord};
-use crate::sys::sha256::sha256;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::source::path_owners::overlaps;
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::{Stack, declared};
 
 /// Decides, now that the actions are over, whether each compose service has git's version or still
 /// that of the release.

@@ -6,15 +6,15 @@
 //! - The engine has started neither the new version nor the old one. That is no evidence against
 //!   the new version, which therefore gets another try.
 
-use crate::decide::effective_version::Decision;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::timing::backoff::CHANGE;
-use crate::problem::Cause;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::images::start_outage;
-use crate::state::{Quarantine, Record, ServiceRecord};
+use crate::run::applied::Applied;
+use crate::run::scope::RunScope;
+use crate::run::targets::images::start_outage;
+use renew_base::problem::Cause;
+use renew_core::decide::effective_version::Decision;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::timing::backoff::CHANGE;
+use renew_core::state::{Quarantine, Record, ServiceRecord};
 
 /// Schedules a retry of a quarantined version that the engine could not start, if the old version
 /// has not started either.

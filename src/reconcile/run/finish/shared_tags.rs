@@ -5,17 +5,17 @@
 //! `docker compose up` by hand would give it the new image. This is checked when the record of
 //! `shop` is stored.
 
-use crate::config::Service;
-use crate::decide::snapshots::Method;
-use crate::docker::reference::listed;
-use crate::events::Event;
-use crate::problem::Cause;
-use crate::reconcile::record::publish;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::record::pending::SharedTag;
-use crate::state::{Record, pause};
+use crate::record::publish;
+use crate::report::ServiceReport;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Cause;
+use renew_clients::docker::reference::listed;
+use renew_core::config::Service;
+use renew_core::decide::snapshots::Method;
+use renew_core::events::Event;
+use renew_core::state::record::pending::SharedTag;
+use renew_core::state::{Record, pause};
 
 /// Notes in the `new` record which tags the run has moved away from the images of other services,
 /// for `renew status`, and sends a notice about each service that needs one.

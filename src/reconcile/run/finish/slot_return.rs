@@ -7,20 +7,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::effective_version::{Decision, Why};
-use crate::decide::plan::{Action, Reason, ServiceKey};
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::report::Outcome;
-use crate::reconcile::run::admit::lease::{journal_key, refusal, slot};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::waits;
-use crate::reconcile::verify::Verdict;
-use crate::stacks::source::target::short;
-use crate::state::Record;
-use crate::state::leases::{self, Journal};
+use crate::report::Outcome;
+use crate::run::admit::lease::{journal_key, refusal, slot};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::waits;
+use crate::verify::Verdict;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_core::decide::effective_version::{Decision, Why};
+use renew_core::decide::plan::{Action, Reason, ServiceKey};
+use renew_core::state::Record;
+use renew_core::state::leases::{self, Journal};
+use renew_stacks::source::target::short;
 
 /// The state of the changes that were made under a slot.
 enum Progress {

@@ -6,19 +6,19 @@
 //! a message of its own, an `Aside`. So do a new request to accept a refused change by commit, and
 //! an ID in `x-renew` that approves or accepts nothing on this host.
 
-use crate::config::stack_settings::IdList;
-use crate::decide::plan::{Action, Reason};
-use crate::decide::settings::Block;
-use crate::events::{Aside, EventName, Remedy};
-use crate::problem::Cause;
-use crate::reconcile::report::WaitReport;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::written_files;
-use crate::secrets::hide;
-use crate::state::Record;
-use crate::state::record::pending::PendingChange;
+use crate::report::WaitReport;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::files::written_files;
+use renew_base::problem::Cause;
+use renew_base::secrets::hide;
+use renew_core::config::stack_settings::IdList;
+use renew_core::decide::plan::{Action, Reason};
+use renew_core::decide::settings::Block;
+use renew_core::events::{Aside, EventName, Remedy};
+use renew_core::state::Record;
+use renew_core::state::record::pending::PendingChange;
 
 /// Finds the news by comparing the `old` record, with which the run began, with the stored one.
 pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Applied) -> WaitReport {

@@ -13,24 +13,24 @@ mod rivals;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::plan::Action;
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::prune::prune;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::images::untracked;
-use crate::reconcile::run::{backoff, pause};
-use crate::stacks::stack::builds::Sources;
-use crate::state::Record;
-use crate::wait::{Halt, Resumable};
+use crate::images::UnavailableImages;
+use crate::images::prune::prune;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::report::ServiceReport;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::targets::Target;
+use crate::run::targets::images::untracked;
+use crate::run::{backoff, pause};
 use one_image::{BuildJob, Phase};
 use rebuild::Rebuild;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::plan::Action;
+use renew_core::state::Record;
+use renew_stacks::stack::builds::Sources;
 
 /// The state of the build step.
 pub struct Building {

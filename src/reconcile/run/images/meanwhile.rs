@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::plan::ServiceKey;
-use crate::docker::engine::{Container, State};
-use crate::problem::foreign::engine::StatusText;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::record::history;
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::pause;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::state::Record;
-use crate::wait::{Halt, Resumable};
+use crate::record::history;
+use crate::report::ServiceReport;
+use crate::run::pause;
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_base::problem::foreign::engine::StatusText;
+use renew_base::problem::{Problem, Trouble};
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::Record;
 
 /// The time between two polls of the containers. An event of the engine brings one forward.
 const POLL_EVERY: Duration = Duration::from_secs(2);

@@ -5,13 +5,13 @@
 //! an old image is lost anyway and no registry has it, the report says that the change cannot be
 //! undone.
 
-use crate::decide::plan::Action;
-use crate::reconcile::images::second_tags::SecondTags;
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::state::Record;
+use crate::images::second_tags::SecondTags;
+use crate::observe::images::local_image::is_here;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_core::decide::plan::Action;
+use renew_core::state::Record;
 
 /// Makes sure that the engine keeps the images of the current release. Makes no request if the plan
 /// creates no container and they are known to be kept.

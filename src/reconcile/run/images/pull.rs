@@ -5,24 +5,24 @@
 //! need that image.
 
 use super::pull_jobs;
-use crate::decide::plan::ServiceKey;
-use crate::decide::plan::{Action, Fetch};
-use crate::docker::engine::Image;
-use crate::docker::reference::Reference;
-use crate::problem::Problem;
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::disk_space::failing_pulls;
-use crate::reconcile::images::prune::{ImagesBeforePull, prune};
-use crate::reconcile::images::pull::Pulls;
-use crate::reconcile::images::pull_job::{Naming, PullJob, PullJobs};
-use crate::reconcile::images::pulled_tags::{note_private_pull, note_public_pull};
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::backoff;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::stacks::model::build::Supplier;
-use crate::state::Record;
-use crate::wait::Resumable;
+use crate::images::UnavailableImages;
+use crate::images::disk_space::failing_pulls;
+use crate::images::prune::{ImagesBeforePull, prune};
+use crate::images::pull::Pulls;
+use crate::images::pull_job::{Naming, PullJob, PullJobs};
+use crate::images::pulled_tags::{note_private_pull, note_public_pull};
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::backoff;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::Image;
+use renew_clients::docker::reference::Reference;
+use renew_clients::wait::Resumable;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::plan::{Action, Fetch};
+use renew_core::state::Record;
+use renew_stacks::model::build::Supplier;
 
 /// The state of the pull step.
 pub struct Pulling {

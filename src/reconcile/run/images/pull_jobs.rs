@@ -4,16 +4,16 @@
 //! hook. They are listed too, so that a missing one shows before the old container stops. The pull
 //! step and the preview both work from this list.
 
-use crate::decide::plan::{Action, Fetch, Registry};
-use crate::docker::engine::Platform;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::pull_job::{Naming, PullJob, PullJobs};
-use crate::reconcile::observe::images::local_image::{local_id, parse};
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::declared;
+use crate::images::UnavailableImages;
+use crate::images::pull_job::{Naming, PullJob, PullJobs};
+use crate::observe::images::local_image::{local_id, parse};
+use crate::preflight::Blocked;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::Platform;
+use renew_core::decide::plan::{Action, Fetch, Registry};
+use renew_stacks::stack::declared;
 
 /// Lists the pulls for some `actions` of a plan.
 pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {

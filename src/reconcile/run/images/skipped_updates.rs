@@ -12,15 +12,15 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::config::value::duration;
-use crate::decide::effective_version::{EffectiveVersion, Why};
-use crate::decide::plan::{Action, Gist, KeptUntil, Reason, Registry, Step};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::report::ServiceReport;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::{DelayKey, Record};
+use crate::preflight::vetoes::{Extent, Source};
+use crate::report::ServiceReport;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_core::config::value::duration;
+use renew_core::decide::effective_version::{EffectiveVersion, Why};
+use renew_core::decide::plan::{Action, Gist, KeptUntil, Reason, Registry, Step};
+use renew_core::state::{DelayKey, Record};
 
 /// Plans again without the updates that could not be pulled, if one of them holds up another
 /// change. The actions that this run has `tried` already are left out.

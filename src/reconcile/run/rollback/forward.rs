@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 
 use chrono::TimeDelta;
 
-use crate::decide::plan::{ServiceKey, Wait};
-use crate::events::Event;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::preflight::accepted::used_mounts;
-use crate::reconcile::record::publish;
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::change::host_files;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::verify::failure::restarting;
-use crate::state::{Forward, Quarantine, Record};
+use crate::preflight::accepted::used_mounts;
+use crate::record::publish;
+use crate::report::{Outcome, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::change::host_files;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::verify::failure::restarting;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::{ServiceKey, Wait};
+use renew_core::events::Event;
+use renew_core::state::{Forward, Quarantine, Record};
 
 /// The compose services that go forward again, with the failure that causes it.
 pub type GoingForward = BTreeMap<ServiceKey, Problem>;

@@ -3,17 +3,17 @@
 use serde_json::Value;
 
 use super::others::OthersInGit;
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::{Lock, Locks};
-use crate::problem::Problem;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::sites::named::StackSite;
-use crate::reconcile::sites::proxies::Proxies;
-use crate::stacks::model::network::gates::{Labels, Way};
-use crate::stacks::model::network::sites::labels;
-use crate::stacks::stack::Stack;
-use crate::state::record::sites::AnsweredSite;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::sites::named::StackSite;
+use crate::sites::proxies::Proxies;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::sites::{Lock, Locks};
+use renew_core::state::record::sites::AnsweredSite;
+use renew_stacks::model::network::gates::{Labels, Way};
+use renew_stacks::model::network::sites::labels;
+use renew_stacks::stack::Stack;
 
 /// The compose services of one version of a service, with their definitions.
 type Version<'a> = Vec<(ServiceKey, &'a Value)>;

@@ -9,19 +9,19 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::others::{self, OthersInGit};
-use crate::config::Service;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::reconcile::run::behind::behind;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::sites::logins::{Candidate, Logins, defines_login};
-use crate::reconcile::sites::named::StackSite;
-use crate::stacks::model::network::sites::labels;
-use crate::stacks::model::network::traefik;
-use crate::stacks::stack::{Stack, declared};
-use crate::state::Record;
-use crate::state::record::sites::Login;
+use crate::run::behind::behind;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::sites::logins::{Candidate, Logins, defines_login};
+use crate::sites::named::StackSite;
+use renew_core::config::Service;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::Record;
+use renew_core::state::record::sites::Login;
+use renew_stacks::model::network::sites::labels;
+use renew_stacks::model::network::traefik;
+use renew_stacks::stack::{Stack, declared};
 
 /// The logins among the releases of all services.
 pub fn released(scope: RunScope<'_>, own_record: &Record) -> Logins {

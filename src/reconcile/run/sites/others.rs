@@ -3,21 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::Service;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Desired, ServiceKey};
-use crate::decide::sites::Site;
-use crate::docker::engine::Container;
-use crate::reconcile::run::behind::behind_in;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::other_services;
-pub use crate::reconcile::run::targets::other_services::all;
-use crate::reconcile::sites::are_checked;
-use crate::reconcile::sites::named;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::Record;
-use crate::state::runs::compared::Compared;
+use crate::run::behind::behind_in;
+use crate::run::scope::RunScope;
+use crate::run::targets::other_services;
+pub use crate::run::targets::other_services::all;
+use crate::sites::are_checked;
+use crate::sites::named;
+use renew_clients::docker::engine::Container;
+use renew_core::config::Service;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::decide::sites::Site;
+use renew_core::state::Record;
+use renew_core::state::runs::compared::Compared;
+use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::stack::{Stack, Stacks};
 
 /// What the target commit declares for other services, by name; `None` if it does not resolve.
 #[derive(Default)]

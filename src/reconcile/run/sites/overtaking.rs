@@ -13,19 +13,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::changed_by;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Gist, Lifetime, Reason, ServiceKey, Step};
-use crate::docker::engine::{Container, State};
-use crate::problem::{Problem, Trouble, WAIT_ENDED};
-use crate::reconcile::context::fix_search::{Declared, FixSearch, WantedFix};
-use crate::reconcile::report::{STEP_LOG, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::stacks::source::target::short;
-use crate::stacks::stack::own;
-use crate::state::Record;
-use crate::state::runs::wanted_rollback;
+use crate::context::fix_search::{Declared, FixSearch, WantedFix};
+use crate::report::{STEP_LOG, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_base::problem::{Problem, Trouble, WAIT_ENDED};
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Gist, Lifetime, Reason, ServiceKey, Step};
+use renew_core::state::Record;
+use renew_core::state::runs::wanted_rollback;
+use renew_stacks::source::target::short;
+use renew_stacks::stack::own;
 
 /// The silence after which the remote is asked. Most sites of a good change answer sooner.
 const SEARCH_AFTER: Duration = Duration::from_secs(2);

@@ -9,17 +9,17 @@ use std::collections::BTreeSet;
 
 use super::others::{self, OthersInGit};
 use super::{changed_by, logins, may_be_proxy, of_target};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey};
-use crate::decide::sites::Site;
-use crate::problem::Problem;
-use crate::reconcile::context::Context;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::behind::{behind, host_names};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
-use crate::state::sites::{KnownSite, KnownSites, Touch};
+use crate::context::Context;
+use crate::run::applied::Applied;
+use crate::run::behind::{behind, host_names};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::decide::sites::Site;
+use renew_core::state::Record;
+use renew_core::state::sites::{KnownSite, KnownSites, Touch};
 
 /// Stores the replies that a run has got, and touches the sites that its change bears on.
 ///

@@ -10,23 +10,23 @@ use std::path::PathBuf;
 
 use super::data_rollback;
 use super::data_rollback::{Change, Served};
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey, Step};
-use crate::docker::own_container::require_exchange;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::report::{STEP_LOG, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::snapshots::places::contexts_with_copies;
-use crate::reconcile::snapshots::unattended::{has_served, new_containers};
-use crate::reconcile::snapshots::{announce_deletion, delete_unused, quota, restore};
-use crate::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
-use crate::sys::container;
-use crate::sys::disk::folders;
-use crate::sys::disk::fs::free_bytes;
+use crate::report::{STEP_LOG, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::snapshots::places::contexts_with_copies;
+use crate::snapshots::unattended::{has_served, new_containers};
+use crate::snapshots::{announce_deletion, delete_unused, quota, restore};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::container;
+use renew_base::sys::disk::folders;
+use renew_base::sys::disk::fs::free_bytes;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::own_container::require_exchange;
+use renew_core::decide::answers::Phase;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey, Step};
+use renew_core::state::{CopyStage, DataCopy, DataRecord, Record, Release, releases};
 
 /// Deletes unused snapshots, and finishes a restore that has begun.
 ///

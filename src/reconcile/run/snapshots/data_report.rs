@@ -6,21 +6,21 @@
 use std::collections::BTreeMap;
 
 use super::snapshot_need::{ignored, names, scanner};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey};
-use crate::decide::snapshots::writers::{OutsideTie, Stays};
-use crate::decide::snapshots::{DataGroup, Method};
-use crate::problem::{Blame, Cause, Problem};
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::candidates::name_of;
-use crate::reconcile::snapshots::outside::Outside;
-use crate::state::snapshots::REPLACES;
-use crate::state::{CopyStage, DataCopy, OrderStage, Record, Release};
-use crate::sys::disk::folders::is_missing;
-use crate::text::list::join_first;
+use crate::report::{Outcome, ServiceReport};
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::snapshots::candidates::name_of;
+use crate::snapshots::outside::Outside;
+use renew_base::problem::{Blame, Cause, Problem};
+use renew_base::sys::disk::folders::is_missing;
+use renew_base::text::list::join_first;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::decide::snapshots::writers::{OutsideTie, Stays};
+use renew_core::decide::snapshots::{DataGroup, Method};
+use renew_core::state::snapshots::REPLACES;
+use renew_core::state::{CopyStage, DataCopy, OrderStage, Record, Release};
 
 /// Adds all that to the `report` of a run with this `outcome`.
 pub fn add(

@@ -14,25 +14,25 @@ use chrono::{DateTime, Utc};
 use super::since_snapshot;
 use super::since_snapshot::with_neighbourhood;
 use super::snapshot_need::outside_tie;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::writers::{
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::skipped_rollback::hindrance;
+use crate::run::targets::unmounted::has_database;
+use crate::snapshots::members::is_of_release;
+use crate::snapshots::neighbours::takes_calls;
+use crate::snapshots::traffic::may_listen;
+use crate::snapshots::users::Users;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::mirror::{Divergence, divergence};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::writers::{
     Contact, NO_PACKET, OutsideTie, Proof, Ran, Silences, Stays, WriteSource, Writer,
 };
-use crate::decide::snapshots::{DataGroup, DataTies};
-use crate::events;
-use crate::problem::Problem;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::skipped_rollback::hindrance;
-use crate::reconcile::run::targets::unmounted::has_database;
-use crate::reconcile::snapshots::members::is_of_release;
-use crate::reconcile::snapshots::neighbours::takes_calls;
-use crate::reconcile::snapshots::traffic::may_listen;
-use crate::reconcile::snapshots::users::Users;
-use crate::state::snapshots::ChosenSnapshots;
-use crate::state::{CopyStage, DataCopy, Record, pause};
-use crate::sys::disk::mirror::{Divergence, divergence};
+use renew_core::decide::snapshots::{DataGroup, DataTies};
+use renew_core::events;
+use renew_core::state::snapshots::ChosenSnapshots;
+use renew_core::state::{CopyStage, DataCopy, Record, pause};
 
 /// The snapshot that was taken before a failed change, and whether it may be restored.
 #[derive(Default)]

@@ -1,14 +1,14 @@
 //! Describes a planned snapshot for the record. Changes nothing.
 
 use super::snapshot_need::{SnapshotPlan, uncopied};
-use crate::decide::snapshots::Method;
-use crate::docker::engine::State;
-use crate::problem::Problem;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::copy;
-use crate::reconcile::snapshots::members::is_of_release;
-use crate::state::{DataCopy, Record};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::snapshots::copy;
+use crate::snapshots::members::is_of_release;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::State;
+use renew_core::decide::snapshots::Method;
+use renew_core::state::{DataCopy, Record};
 
 /// The record's entries for the snapshot, one for each copied folder, with the images that wrote
 /// its data.

@@ -12,14 +12,14 @@ use super::since_snapshot;
 use super::snapshot_need::{
     SnapshotPlan, data, due, names, new_images, scanner, uncopied, without_snapshot,
 };
-use crate::decide::needs::Keys;
-use crate::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
-use crate::decide::snapshots::{DataGroup, Method, Role};
-use crate::problem::Problem;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::data_scan::Origin;
-use crate::reconcile::snapshots::traffic::may_listen;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::snapshots::data_scan::Origin;
+use crate::snapshots::traffic::may_listen;
+use renew_base::problem::Problem;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
+use renew_core::decide::snapshots::{DataGroup, Method, Role};
 
 /// Adds the stops for the snapshot to the plan of a preview, and returns notes for the user: what
 /// is copied, what is left out, and what a failure would mean. If no snapshot is needed now, the

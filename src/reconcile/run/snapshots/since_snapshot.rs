@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::snapshots::writers::{Contact, Outsider, Ran, SinceSnapshot};
-use crate::decide::snapshots::{DataGroup, DataTies};
-use crate::problem::Problem;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::neighbours::Neighbourhood;
-use crate::reconcile::snapshots::traffic::{Traffic, may_listen};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::snapshots::neighbours::Neighbourhood;
+use crate::snapshots::traffic::{Traffic, may_listen};
+use renew_base::problem::Problem;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::writers::{Contact, Outsider, Ran, SinceSnapshot};
+use renew_core::decide::snapshots::{DataGroup, DataTies};
 
 /// Collects who could have called the members of a group since a snapshot was taken.
 ///

@@ -14,25 +14,23 @@ use std::path::PathBuf;
 use chrono::TimeDelta;
 
 use super::since_snapshot::in_demand;
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
-use crate::decide::snapshots::writers::OutsideTie;
-use crate::decide::snapshots::{DataGroup, DataTies, Method, Parts, Role, SnapshotFor};
-use crate::docker::engine::Container;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::preflight::Blocked;
-use crate::reconcile::preflight::vetoes::{Extent, Source};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::data_scan::{
-    DataScan, DataScanner, Listed, Origin, are_all_empty,
-};
-use crate::reconcile::snapshots::obstacles::Probe;
-use crate::reconcile::snapshots::outside::Outside;
-use crate::reconcile::snapshots::{candidates, impossible};
-use crate::state::Record;
+use crate::preflight::Blocked;
+use crate::preflight::vetoes::{Extent, Source};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::snapshots::data_scan::{DataScan, DataScanner, Listed, Origin, are_all_empty};
+use crate::snapshots::obstacles::Probe;
+use crate::snapshots::outside::Outside;
+use crate::snapshots::{candidates, impossible};
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Gist, ImagePair, Reason, ServiceKey, Step};
+use renew_core::decide::snapshots::writers::OutsideTie;
+use renew_core::decide::snapshots::{DataGroup, DataTies, Method, Parts, Role, SnapshotFor};
+use renew_core::state::Record;
 
 /// The time after which a job that keeps a change waiting needs a human.
 const JOB_PATIENCE: TimeDelta = TimeDelta::hours(1);

@@ -12,18 +12,18 @@ use std::path::Path;
 
 use super::versions::Versions;
 use super::{other_services, tied};
-use crate::decide::effective_version::{WaitList, Waiter, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Danger, DangerKind, ServiceKey};
-use crate::docker::engine::Container;
-use crate::docker::reference::{Named, Reference};
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::snapshots::places::folder_of;
-use crate::stacks::model::storage::data::{Data, is_anonymous};
-use crate::stacks::stack::Stack;
-use crate::state::Record;
-use crate::sys::disk::files::Files;
+use crate::run::scope::RunScope;
+use crate::snapshots::places::folder_of;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::files::Files;
+use renew_clients::docker::engine::Container;
+use renew_clients::docker::reference::{Named, Reference};
+use renew_core::decide::effective_version::{WaitList, Waiter, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Danger, DangerKind, ServiceKey};
+use renew_core::state::Record;
+use renew_stacks::model::storage::data::{Data, is_anonymous};
+use renew_stacks::stack::Stack;
 
 /// The depth to which a volume is searched for a file. One with deeper folders has data.
 const DEPTH_MAX: u8 = 4;

@@ -10,18 +10,18 @@ mod in_git;
 
 use super::versions::{Change, Versions};
 use super::{listed_ids, predecessors, tied};
-use crate::config::Mode;
-use crate::config::value::choice::Approval;
-use crate::decide::effective_version::{Decision, WaitList, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::Registry;
-use crate::decide::plan::ServiceKey;
-use crate::decide::plan::{Action, Step};
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunKind;
-use crate::secrets::hide;
-use crate::state::Record;
-use crate::state::record::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
+use crate::run::scope::RunKind;
+use renew_base::problem::Problem;
+use renew_base::secrets::hide;
+use renew_core::config::Mode;
+use renew_core::config::value::choice::Approval;
+use renew_core::decide::effective_version::{Decision, WaitList, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::Registry;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::plan::{Action, Step};
+use renew_core::state::Record;
+use renew_core::state::record::approvals::{ApprovalRequest, Approvals, Approved, ExactTarget};
 
 /// What a run has found out about approvals.
 #[derive(Default)]
@@ -30,9 +30,9 @@ pub struct Question {
     /// The approvals to store in the record; `None` until the run has reviewed them.
     found: Option<Approvals>,
     /// The targets that the request is for.
-    pub(crate) targets: Vec<ExactTarget>,
+    pub targets: Vec<ExactTarget>,
     /// The warning for a commit that lists their ID although it may not approve them.
-    pub(crate) warning: Option<Problem>,
+    pub warning: Option<Problem>,
 }
 
 #[derive(Default, Clone, Copy, PartialEq)]

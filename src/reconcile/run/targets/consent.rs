@@ -16,17 +16,17 @@ use super::files::written_files;
 use super::networks::NetworkFacts;
 use super::versions::Versions;
 use super::{Target, listed_ids};
-use crate::config::ByCommit;
-use crate::config::stack_settings::IdList;
-use crate::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::secrets::hide;
-use crate::stacks::stack::declared;
-use crate::state::Record;
-use crate::state::record::consent::{Consent, ConsentRequest, GivenConsent};
-use crate::sys::env::hostname;
-use crate::sys::sha256::sha256;
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::secrets::hide;
+use renew_base::sys::env::hostname;
+use renew_base::sys::sha256::sha256;
+use renew_core::config::ByCommit;
+use renew_core::config::stack_settings::IdList;
+use renew_core::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
+use renew_core::state::Record;
+use renew_core::state::record::consent::{Consent, ConsentRequest, GivenConsent};
+use renew_stacks::stack::declared;
 
 /// Brings the consents of a `record` in step with git, and notes what a commit could still accept.
 /// Returns true if the accepted refusals have changed, so that the `planned` actions are out of

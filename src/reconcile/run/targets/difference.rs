@@ -7,14 +7,14 @@
 
 use serde_json::Value;
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
-use crate::decide::quarantine::Difference;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::inside;
-use crate::stacks::model::storage::opened;
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::{Record, ServiceRecord};
+use crate::run::scope::RunScope;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
+use renew_core::decide::quarantine::Difference;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::inside;
+use renew_stacks::model::storage::opened;
+use renew_stacks::stack::{Stacks, declared};
 
 /// Selects the `keys` for which git declares another image reference, definition or number of
 /// replicas than the release has, or which git adds or removes.

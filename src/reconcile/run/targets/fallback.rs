@@ -10,18 +10,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::clients::Clients;
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::observe::images::local_image::fixed_name;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::reference::Reference;
+use renew_core::decide::plan::{
     Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
     Observed, ServiceKey, Step, Wait, Waits, dangers, plan, put_off, resting,
 };
-use crate::docker::reference::Reference;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::fixed_name;
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::stacks::stack::Stacks;
-use crate::state::{Record, is_network};
+use renew_core::state::{Record, is_network};
+use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::stack::Stacks;
 
 /// The waiting compose services whose image reference no longer stands for the image of their
 /// release, as after a tag has moved. Each has the id of the release's image, or its digest if it

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::is_yaml;
+use crate::run::scope::RunScope;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::is_yaml;
+use renew_core::state::Record;
+use renew_stacks::stack::Stacks;
 
 /// Returns the folders of the configuration, plus those that the service's compose files have left.
 /// Notes a newly left folder in the record, since the containers name it until they change.

@@ -4,9 +4,9 @@
 //! changed. Changes nothing.
 
 use super::{Target, started_by_hand};
-use crate::decide::plan::{Action, BACK, Gist, ImagePair, Reason, ServiceKey, Step};
-use crate::reconcile::observe::Observation;
-use crate::state::{Record, ServiceRecord};
+use crate::observe::Observation;
+use renew_core::decide::plan::{Action, BACK, Gist, ImagePair, Reason, ServiceKey, Step};
+use renew_core::state::{Record, ServiceRecord};
 
 /// Makes up an action for each change that has its containers but is not verified yet.
 pub fn actions(target: &Target, record: &Record, observation: &Observation) -> Vec<Action> {

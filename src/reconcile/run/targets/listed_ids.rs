@@ -6,13 +6,13 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::config::stack_settings::{ID_CHARS, IdList};
-use crate::reconcile::run::scope::RunScope;
-use crate::secrets::hide;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::sha256::sha256;
-use crate::text::sanitize::short_id;
+use crate::run::scope::RunScope;
+use renew_base::secrets::hide;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::sha256::sha256;
+use renew_base::text::sanitize::short_id;
+use renew_core::config::stack_settings::{ID_CHARS, IdList};
+use renew_stacks::stack::{Stack, Stacks};
 
 /// Makes the ID for a `subject`. The hash is keyed with what only this host knows, because the
 /// subject may contain passwords and the ID appears in notices.

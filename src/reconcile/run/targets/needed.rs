@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use super::difference::redeclared;
-use crate::decide::effective_version::{Decision, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::ties::release_needs;
-use crate::stacks::stack::Stacks;
+use crate::observe::Observation;
+use crate::run::ties::release_needs;
+use renew_core::decide::effective_version::{Decision, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Desired, Orphans, Reason, ServiceKey, plan};
+use renew_stacks::stack::Stacks;
 
 /// Finds the compose services whose removal has to wait, each with the one that still needs it.
 pub fn removals(

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::clients::Clients;
-use crate::decide::plan::{Danger, Desired, ServiceKey};
-use crate::docker::engine::Container;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::changed_networks::{find_changed, key_of};
-use crate::stacks::model::difference;
-use crate::stacks::stack::Stacks;
+use crate::observe::Observation;
+use crate::preflight::changed_networks::{find_changed, key_of};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::{Danger, Desired, ServiceKey};
+use renew_stacks::model::difference;
+use renew_stacks::stack::Stacks;
 
 /// For each changed network, the description of its refusal and the details to append.
 #[derive(Default)]

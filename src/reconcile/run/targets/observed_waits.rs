@@ -9,15 +9,15 @@ use super::spared;
 use super::unmounted::{self, Outlook};
 use super::versions::Versions;
 use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
-use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_core::decide::effective_version::{Decision, WaitList, Waiter, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
     Action, ContainerFact, Observed, ServiceKey, Shared, is_change, plan, ties,
 };
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
+use renew_core::state::Record;
 
 impl Target {
     /// Adds the waits for whoever has stopped a container, for approval, for an engine that

@@ -5,10 +5,10 @@
 //! `docker compose --profile debug up -d` by hand starts one that is to stay.
 
 use super::other_services;
-use crate::decide::plan::{Desired, Orphans, ServiceKey};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::Stacks;
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_core::decide::plan::{Desired, Orphans, ServiceKey};
+use renew_stacks::stack::Stacks;
 
 /// Completes the known compose services of what is desired `in_git`, and of its `fallback`. It is
 /// costly to resolve the other services, so that happens only if there may be an orphan.

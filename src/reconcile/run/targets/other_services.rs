@@ -1,12 +1,12 @@
 //! Reads what the target commit declares for the other services of this host. Changes nothing.
 
-use crate::config::Service;
-use crate::decide::plan::{Changes, Desired};
-use crate::reconcile::run::scope::RunScope;
-use crate::secrets;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::secrets::of_service;
+use crate::run::scope::RunScope;
+use renew_base::secrets;
+use renew_core::config::Service;
+use renew_core::decide::plan::{Changes, Desired};
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::desired::read_desired;
+use renew_stacks::stack::secrets::of_service;
 
 /// The services of this host, apart from that of the run.
 pub fn all(scope: RunScope<'_>) -> impl Iterator<Item = &Service> {

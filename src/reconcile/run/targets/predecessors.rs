@@ -7,17 +7,17 @@
 
 use serde_json::Value;
 
-use crate::config::discover::name_of;
-use crate::decide::plan::ServiceKey;
-use crate::decide::version::name_and_tag;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::ties::claims;
-use crate::stacks::model::Model;
-use crate::stacks::model::storage::data::{Data, writes};
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::containers::departed;
-use crate::state::containers::departed::Departed;
-use crate::state::{Record, ServiceRecord};
+use crate::run::scope::RunScope;
+use crate::run::ties::claims;
+use renew_core::config::discover::name_of;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::version::name_and_tag;
+use renew_core::state::containers::departed;
+use renew_core::state::containers::departed::Departed;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::Model;
+use renew_stacks::model::storage::data::{Data, writes};
+use renew_stacks::stack::{Stacks, declared};
 
 /// A compose service, in the version that has last run.
 #[derive(Clone)]

@@ -1,8 +1,8 @@
 //! Recognises that a person has repaired renew's own container. Changes nothing.
 
 use super::versions::Versions;
-use crate::decide::plan::{ContainerFact, ContainerState, Definition, ServiceKey};
-use crate::stacks::stack::own;
+use renew_core::decide::plan::{ContainerFact, ContainerState, Definition, ServiceKey};
+use renew_stacks::stack::own;
 
 /// Returns renew's own compose service if somebody has put a version there that git does not have, while
 /// git and its tag still name the release. That is the only repair for a release that has begun to

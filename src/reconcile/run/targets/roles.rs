@@ -16,16 +16,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Lifetime, ServiceKey};
-use crate::docker::engine::{Container, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::condition::was_stopped_on_purpose;
-use crate::reconcile::observe::engine_outage::is_up_since;
-use crate::reconcile::observe::listeners;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::Record;
-use crate::state::containers::health_baseline::Role;
+use crate::observe::condition::was_stopped_on_purpose;
+use crate::observe::engine_outage::is_up_since;
+use crate::observe::listeners;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{Container, State};
+use renew_core::decide::plan::{Lifetime, ServiceKey};
+use renew_core::state::Record;
+use renew_core::state::containers::health_baseline::Role;
+use renew_stacks::stack::{Stack, Stacks};
 
 /// Brings the roles in a `record` up to date, and enters the lifetimes that follow into the stacks. This
 /// precedes a change, which removes the evidence.

@@ -5,14 +5,14 @@
 //! snapshot, and a rollback verifies the old version by the old settings. A service that is held
 //! after `renew rollback` keeps the settings of its release.
 
-use crate::config::Service;
-use crate::decide::snapshots::Method;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::settings::{hint_for_name, problem_of};
-use crate::state::Record;
-use crate::state::record::settings::StackSettings;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::Service;
+use renew_core::decide::snapshots::Method;
+use renew_core::state::Record;
+use renew_core::state::record::settings::StackSettings;
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::settings::{hint_for_name, problem_of};
 
 /// The service's entry in renew.json, combined with the `x-renew` settings that its last run has
 /// put into the record (the state file).

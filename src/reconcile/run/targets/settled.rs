@@ -11,15 +11,15 @@ use std::sync::atomic::Ordering;
 use super::files::stack_files;
 use super::images::tags;
 use super::{Target, started_by_hand};
-use crate::clients::freshness::Freshness;
-use crate::decide::plan::{Action, DangerKind, Gist, Reason, Step};
-use crate::docker::engine::Outgoing;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::source::worktree::Moving;
-use crate::state::{Record, leases};
-use crate::wait::{Halt, Resumable};
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::connections::freshness::Freshness;
+use renew_clients::docker::engine::Outgoing;
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::plan::{Action, DangerKind, Gist, Reason, Step};
+use renew_core::state::{Record, leases};
+use renew_stacks::source::worktree::Moving;
 
 /// Observes a service. If the result shows work to do, it comes from this run's own poll of the
 /// engine and this pass's own request to the remote.

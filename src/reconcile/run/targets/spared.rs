@@ -11,17 +11,17 @@ use serde_json::json;
 
 use super::difference;
 use super::versions::Versions;
-use crate::decide::effective_version::{WaitList, Waiter, Why};
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Desired, DesiredService, Registry, ServiceKey};
-use crate::git::{self, EntryKind};
+use renew_clients::git::{self, EntryKind};
+use renew_core::decide::effective_version::{WaitList, Waiter, Why};
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Desired, DesiredService, Registry, ServiceKey};
 
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::{Stack, Stacks, declared};
-use crate::state::record::upgrade::Spared;
-use crate::state::{Record, ServiceRecord};
-use crate::sys::sha256::sha256;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_base::sys::sha256::sha256;
+use renew_core::state::record::upgrade::Spared;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// Completes a record that an earlier version has written, and lists in it what is spared.
 ///

@@ -11,22 +11,22 @@
 //! like a waiting version, since nothing else would replace it.
 
 use super::Target;
-use crate::clients::Clients;
-use crate::config::value::choice::Approval;
-use crate::decide::effective_version::{EffectiveVersion, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::observe::condition::{KILLED, ORPHANED, TERMINATED};
+use crate::record::declared_record;
+use renew_base::problem::Problem;
+use renew_base::sys::sha256::sha256;
+use renew_clients::connections::Clients;
+use renew_core::config::value::choice::Approval;
+use renew_core::decide::effective_version::{EffectiveVersion, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
     Action, Changes, ContainerFact, ContainerState, Definition, Reason, ServiceKey,
 };
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::condition::{KILLED, ORPHANED, TERMINATED};
-use crate::reconcile::record::declared_record;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::declared;
-use crate::state::record::pending::PendingChange;
-use crate::state::{Attempt, Record};
-use crate::sys::sha256::sha256;
+use renew_core::state::record::pending::PendingChange;
+use renew_core::state::{Attempt, Record};
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::declared;
 
 /// A label that is added to the recorded definition of a hotfix, so that this definition differs
 /// from every one in git.

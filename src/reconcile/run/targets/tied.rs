@@ -10,18 +10,18 @@ use chrono::{DateTime, Utc};
 use super::difference;
 use super::images::unpulled::keep_released;
 use super::versions::{Change, Versions};
-use crate::config::value::choice::Approval;
-use crate::decide::effective_version::ties::TiedChanges;
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, Reason, Registry, ServiceKey};
-use crate::decide::quarantine::Difference;
-use crate::decide::rollback::ChangedServices;
-use crate::problem::Problem;
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::run::ties;
-use crate::stacks::stack::declared;
-use crate::state::ServiceRecord;
+use crate::observe::images::local_image::is_here;
+use crate::run::ties;
+use renew_base::problem::Problem;
+use renew_core::config::value::choice::Approval;
+use renew_core::decide::effective_version::ties::TiedChanges;
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, Reason, Registry, ServiceKey};
+use renew_core::decide::quarantine::Difference;
+use renew_core::decide::rollback::ChangedServices;
+use renew_core::state::ServiceRecord;
+use renew_stacks::stack::declared;
 
 /// Lists what has to wait for an approval: the changes that are `asking` for it, and those among
 /// `all` planned changes that are tied to them. Each waits as a whole, or only with its new image.

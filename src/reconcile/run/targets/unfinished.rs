@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::{Desired, ServiceKey};
-use crate::docker::engine::has_begun;
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::{Record, ServiceRecord};
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::has_begun;
+use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::state::{Record, ServiceRecord};
 
 /// The compose services with an `unfinished` change to the version that git still declares.
 pub fn finishing(

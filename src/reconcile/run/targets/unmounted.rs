@@ -12,20 +12,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::clients::Clients;
-use crate::config::Mode;
-use crate::decide::closure::closure;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::unmounted::{SEARCH_LIMIT, Search, search};
+use renew_core::config::Mode;
+use renew_core::decide::closure::closure;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{
     Action, Database, Desired, Gist, ServiceKey, Step, UnmountedData, ties, wanted,
 };
-use crate::docker::engine::{Container, State};
-use crate::docker::unmounted::{SEARCH_LIMIT, Search, search};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
+use renew_core::state::Record;
+use renew_stacks::stack::Stacks;
 
 /// The age up to which a search counts for its pass, which observes many times. A pull may take longer.
 const SEARCH_AGE_MAX: Duration = Duration::from_secs(60);

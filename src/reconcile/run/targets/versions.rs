@@ -11,25 +11,25 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::listed_ids;
-use crate::config::stack_settings::IdList;
-use crate::config::value::choice::Approval;
-use crate::config::{Mode, Service};
-use crate::decide::plan::{
+use crate::observe::Observation;
+use crate::observe::images::local_image::claims_of;
+use crate::run::scope::RunScope;
+use crate::run::targets::predecessors::{Predecessor, data_of};
+use crate::run::ties;
+use renew_base::sys::sha256::sha256;
+use renew_core::config::stack_settings::IdList;
+use renew_core::config::value::choice::Approval;
+use renew_core::config::{Mode, Service};
+use renew_core::decide::plan::{
     Action, Changes, Desired, DesiredService, ImageFact, Observed, Reason, Registry, ServiceKey,
     is_change, wanted,
 };
-use crate::decide::version::{Claims, Leap, Update, is_same_tag};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::claims_of;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::predecessors::{Predecessor, data_of};
-use crate::reconcile::run::ties;
-use crate::stacks::model::spelling::of_compose_2;
-use crate::stacks::stack::desired::read_desired;
-use crate::stacks::stack::{Stacks, declared};
-use crate::state::ServiceRecord;
-use crate::state::record::approvals::{Approvals, ExactTarget};
-use crate::sys::sha256::sha256;
+use renew_core::decide::version::{Claims, Leap, Update, is_same_tag};
+use renew_core::state::ServiceRecord;
+use renew_core::state::record::approvals::{Approvals, ExactTarget};
+use renew_stacks::model::spelling::of_compose_2;
+use renew_stacks::stack::desired::read_desired;
+use renew_stacks::stack::{Stacks, declared};
 
 /// What git declares (`stacks`, and `desired` in the planner's terms) together with what runs
 /// (`observation`), for comparing the two.

@@ -11,18 +11,20 @@ use chrono::{DateTime, Utc};
 
 use super::difference;
 use super::files::git_wins;
-use crate::decide::effective_version::{Decision, WaitList, Waiter, Why};
-use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
-use crate::decide::quarantine::{self, Difference, Failures, Released, Rollback, ServiceTarget};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::source::target::short;
-use crate::stacks::stack::Stacks;
-use crate::state::{Hold, OrderStage, Quarantine, Record, ServiceRecord};
-use crate::text::sanitize::short_id;
+use crate::observe::Observation;
+use crate::observe::images::local_image::is_here;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_base::text::sanitize::short_id;
+use renew_core::decide::effective_version::{Decision, WaitList, Waiter, Why};
+use renew_core::decide::next_command::NextCommand;
+use renew_core::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
+use renew_core::decide::quarantine::{
+    self, Difference, Failures, Released, Rollback, ServiceTarget,
+};
+use renew_core::state::{Hold, OrderStage, Quarantine, Record, ServiceRecord};
+use renew_stacks::source::target::short;
+use renew_stacks::stack::Stacks;
 
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;

@@ -7,28 +7,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::config::value::choice::OnFailure;
-use crate::decide::failure::{self, Fault, Ruling, Verdicts};
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Action, ServiceKey};
-use crate::decide::rollback::{ChangedServices, tied_to};
-use crate::decide::snapshots::writers::Stays;
-use crate::docker::engine::State;
-use crate::maps::IntoMap;
-use crate::problem::{Blame, Cause, Problem};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::preflight::handover_sequence::bound_to;
-use crate::reconcile::run::admit::succession;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::skipped_rollback::{SkippedRollbacks, hindrance};
-use crate::reconcile::run::snapshots::data_rollback;
-use crate::reconcile::run::snapshots::data_rollback::{Change, DataRollback, Served};
-use crate::reconcile::run::ties::{self, Versions};
-use crate::stacks::stack::own;
-use crate::state::Record;
+use crate::observe::Observation;
+use crate::preflight::handover_sequence::bound_to;
+use crate::run::admit::succession;
+use crate::run::applied::Applied;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::skipped_rollback::{SkippedRollbacks, hindrance};
+use crate::run::snapshots::data_rollback;
+use crate::run::snapshots::data_rollback::{Change, DataRollback, Served};
+use crate::run::ties::{self, Versions};
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Blame, Cause, Problem};
+use renew_clients::docker::engine::State;
+use renew_core::config::value::choice::OnFailure;
+use renew_core::decide::failure::{self, Fault, Ruling, Verdicts};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Action, ServiceKey};
+use renew_core::decide::rollback::{ChangedServices, tied_to};
+use renew_core::decide::snapshots::writers::Stays;
+use renew_core::state::Record;
+use renew_stacks::stack::own;
 
 /// A change that was cut off this often counts as failed.
 const CUT_OFF_MAX: u32 = 3;

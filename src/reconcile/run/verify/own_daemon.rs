@@ -10,20 +10,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::clients::tracker::Doing;
-use crate::decide::answers::Phase;
-use crate::docker::engine::{Inspected, State};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::helper::task::HelperTask;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::verify::{Verdict, poll_again};
-use crate::stacks::stack::own;
-use crate::sys::env;
-use crate::sys::exec::{Done, Job};
-use crate::text::sanitize::one_line;
-use crate::wait::Resumable;
+use crate::helper::task::HelperTask;
+use crate::run::applied::Applied;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::verify::{Verdict, poll_again};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::env;
+use renew_base::sys::exec::{Done, Job};
+use renew_base::text::sanitize::one_line;
+use renew_clients::connections::tracker::Doing;
+use renew_clients::docker::engine::{Inspected, State};
+use renew_clients::wait::Resumable;
+use renew_core::decide::answers::Phase;
+use renew_stacks::stack::own;
 
 /// The time between two tries.
 const PAUSE: Duration = Duration::from_secs(3);

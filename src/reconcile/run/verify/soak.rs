@@ -9,19 +9,19 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::failure;
-use crate::decide::plan::{Action, Lifetime, ServiceKey};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::reconcile::apply::restart::watching;
-use crate::reconcile::observe::engine_outage::is_unreachable;
-use crate::reconcile::run::applied::Applied;
-use crate::reconcile::run::comparison::Comparison;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::verify::subject::{Subject, Watched};
-use crate::reconcile::verify::{Verdict, Watch};
-use crate::stacks::model::storage::data::written_by;
-use crate::state::Record;
-use crate::wait::{Halt, Resumable};
+use crate::apply::restart::watching;
+use crate::observe::engine_outage::is_unreachable;
+use crate::run::applied::Applied;
+use crate::run::comparison::Comparison;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::verify::subject::{Subject, Watched};
+use crate::verify::{Verdict, Watch};
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_clients::wait::{Halt, Resumable};
+use renew_core::decide::plan::{Action, Lifetime, ServiceKey};
+use renew_core::state::Record;
+use renew_stacks::model::storage::data::written_by;
 
 /// The watch of a change whose containers have been verified.
 pub struct Soak {

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::{Neighbourhood, folders_with_sockets};
-use crate::decide::snapshots::writers::Outsider;
-use crate::docker::engine::{AddressPool, Container, ContainerId, Visit};
-use crate::problem::Problem;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::{AddressPool, Container, ContainerId, Visit};
+use renew_core::decide::snapshots::writers::Outsider;
 
 impl Neighbourhood<'_> {
     /// Returns the strongest sign of an outsider that may have called `container`, or `Never` if

@@ -11,7 +11,7 @@ use semver::Version;
 use serde_json::Value;
 
 use super::sides::{Sides, Words, entries, items, number, text, words};
-use crate::docker::engine::is_joined_by_compose;
+use renew_clients::docker::engine::is_joined_by_compose;
 
 /// From this API on, a MAC address belongs to a network.
 const API_WITH_ENDPOINT_MAC: (u32, u32) = (1, 44);

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::sides::{Sides, Words, entries, items, text, words};
-use crate::decide::duration::parse_ns;
-use crate::maps::IntoMap;
-use crate::stacks::model::restart_policy;
-use crate::stacks::model::storage::mounts::{clean, seccomp_profile};
+use crate::model::restart_policy;
+use crate::model::storage::mounts::{clean, seccomp_profile};
+use renew_base::maps::IntoMap;
+use renew_core::decide::duration::parse_ns;
 
 /// The entry of `security_opt` that the engine shows as an empty `MaskedPaths`.
 const UNMASKED: &str = "systempaths=unconfined";

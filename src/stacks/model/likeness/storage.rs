@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::sides::{Sides, Words, items, number, text, words};
-use crate::stacks::model::storage::data::is_anonymous;
-use crate::stacks::model::storage::given_files;
-use crate::stacks::model::storage::given_files::Supply;
-use crate::stacks::model::storage::mounts::clean;
-use crate::stacks::model::storage::opened::path_of;
+use crate::model::storage::data::is_anonymous;
+use crate::model::storage::given_files;
+use crate::model::storage::given_files::Supply;
+use crate::model::storage::mounts::clean;
+use crate::model::storage::opened::path_of;
 
 /// Older engines drop the subpath of a volume without a word.
 const API_WITH_SUBPATH: (u32, u32) = (1, 45);

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{NOT_COMPARED, RULES, differences};
-use crate::docker::engine::Shown;
+use renew_clients::docker::engine::Shown;
 
 #[test]
 fn each_key_is_tested_by_difference_or_named_in_the_manual() {

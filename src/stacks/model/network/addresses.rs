@@ -9,9 +9,9 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use crate::docker::engine::Network;
-use crate::stacks::model::variables::plain;
-use crate::stacks::model::{Model, referred};
+use crate::model::variables::plain;
+use crate::model::{Model, referred};
+use renew_clients::docker::engine::Network;
 
 /// An address that a container is to have in a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +90,7 @@ mod tests {
     use serde_json::json;
 
     use super::fixed;
-    use crate::stacks::model::Model;
+    use crate::model::Model;
 
     #[test]
     fn fixed_addresses_are_read() {

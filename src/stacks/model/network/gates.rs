@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::traefik::{self, Middleware};
-use crate::decide::closure::closure;
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::{Lock, Locks, Site};
+use renew_core::decide::closure::closure;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::sites::{Lock, Locks, Site};
 
 pub type Labels = BTreeMap<String, String>;
 

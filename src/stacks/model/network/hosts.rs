@@ -6,8 +6,8 @@
 
 use serde_json::Value;
 
-use crate::decide::rollback::mentions;
-use crate::docker::engine::{Container, Inspected};
+use renew_clients::docker::engine::{Container, Inspected};
+use renew_core::decide::rollback::mentions;
 
 /// All host names under which a compose service or a container can be reached. Another container is
 /// said to *name* it if that container has one of these names in its settings.

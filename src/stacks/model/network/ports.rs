@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::sys::net::ports::{Port, Protocol};
+use renew_base::sys::net::ports::{Port, Protocol};
 
 /// Lists, for each published port of a service, the host ports that the engine may choose from.
 pub fn wanted(declared: &Value) -> Vec<Vec<Port>> {

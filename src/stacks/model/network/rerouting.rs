@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::sites::labels;
 use super::traefik;
-use crate::sys::net::ports::{InnerPorts, Protocol};
+use renew_base::sys::net::ports::{InnerPorts, Protocol};
 
 /// Traefik's ports before and after a change.
 #[derive(Debug, Clone, Default)]

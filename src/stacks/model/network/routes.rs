@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::sites::labels;
 use super::traefik;
-use crate::stacks::model::Model;
-use crate::sys::net::ports::{InnerPorts, Port, Protocol};
+use crate::model::Model;
+use renew_base::sys::net::ports::{InnerPorts, Port, Protocol};
 
 /// The ports that a compose service names.
 #[derive(Debug, Clone, Default, PartialEq)]

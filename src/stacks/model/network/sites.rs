@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::traefik;
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::Site;
-use crate::stacks::model::dollars::plain;
+use crate::model::dollars::plain;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::sites::Site;
 
 /// The directives of Caddy whose first argument may be the path that leads to the container.
 const CADDY_ROUTES: [&str; 4] = ["reverse_proxy", "handle", "handle_path", "route"];

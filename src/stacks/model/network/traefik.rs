@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::Site;
-use crate::sys::net::ports::Protocol;
-use crate::text::url::UrlParts;
+use renew_base::sys::net::ports::Protocol;
+use renew_base::text::url::UrlParts;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::sites::Site;
 
 /// The most alternatives of a rule, and the deepest nesting. Real rules stay far below both.
 const ALTERNATIVES_MAX: usize = 64;

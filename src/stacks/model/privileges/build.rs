@@ -9,9 +9,9 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{Asks, members, text, texts};
-use crate::config::value::choice::{Thing, Whole};
-use crate::stacks::model::Model;
-use crate::sys::disk::path::normal;
+use crate::model::Model;
+use renew_base::sys::disk::path::normal;
+use renew_core::config::value::choice::{Thing, Whole};
 
 /// Keys that affect only the image.
 const HARMLESS: &[&str] = &[
@@ -127,7 +127,7 @@ mod tests {
 
     use serde_json::json;
 
-    use crate::stacks::model::privileges::asks;
+    use crate::model::privileges::asks;
 
     #[test]
     fn every_path_of_a_build_is_asked_for() {

@@ -8,8 +8,8 @@
 use serde_json::Value;
 
 use super::{Asks, list, members, text};
-use crate::config::value::choice::Thing;
-use crate::stacks::model::{Model, referred};
+use crate::model::{Model, referred};
+use renew_core::config::value::choice::Thing;
 
 /// Options that affect only the new bridge. Others can name an existing bridge or open its ports.
 const HARMLESS_OPTIONS: &[&str] = &[

@@ -4,8 +4,8 @@
 use serde_json::{Value, json};
 
 use super::{HARMLESS, asks};
-use crate::config::value::privilege::Ask;
-use crate::stacks::model::Model;
+use crate::model::Model;
+use renew_core::config::value::privilege::Ask;
 
 /// Lists the requests of `service` in a model with the top-level keys `top`.
 fn asked(service: &Value, top: &Value) -> Vec<String> {

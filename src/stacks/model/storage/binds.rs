@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::mounts::clean;
 use super::opened;
-use crate::decide::plan::MountSource;
-use crate::stacks::model::Model;
-use crate::stacks::model::dollars::plain;
+use crate::model::Model;
+use crate::model::dollars::plain;
+use renew_core::decide::plan::MountSource;
 
 /// The host paths that the containers of a `definition` get as binds, by their path in the
 /// container. That includes the files of secrets and configs, but none that renew decrypts.

@@ -10,11 +10,11 @@ use std::{fmt, fs};
 use serde_json::Value;
 
 use super::mounts::host_path;
-use crate::decide::plan::MountSource;
-use crate::docker::engine::{Container, ContainerMount};
-use crate::stacks::model::Model;
-use crate::stacks::model::variables::plain;
-use crate::sys::disk::fs::real;
+use crate::model::Model;
+use crate::model::variables::plain;
+use renew_base::sys::disk::fs::real;
+use renew_clients::docker::engine::{Container, ContainerMount};
+use renew_core::decide::plan::MountSource;
 
 /// A path with at most this many components, such as `/` or `/srv`, is a general folder that holds
 /// everybody's data. The root counts as a component.
@@ -149,7 +149,7 @@ mod tests {
     use serde_json::json;
 
     use super::{Data, writes};
-    use crate::stacks::model::Model;
+    use crate::model::Model;
 
     #[test]
     fn a_folder_overlaps_what_is_in_it() {

@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::mounts::clean;
 use super::opened;
-use crate::stacks::model::dollars::plain;
-use crate::stacks::model::variables;
+use crate::model::dollars::plain;
+use crate::model::variables;
 
 /// A config or a secret. It has no `Debug`, which would print the content of a secret.
 pub struct GivenFile {

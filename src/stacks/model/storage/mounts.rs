@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::decide::plan::{MountSource, Mounts, Parent};
-use crate::stacks::model::dollars::{escaped, plain};
-use crate::stacks::model::sharing::volumes_from;
-use crate::stacks::model::{Model, referred};
-use crate::sys::disk::fs::real;
-use crate::sys::disk::path::normal;
+use crate::model::dollars::{escaped, plain};
+use crate::model::sharing::volumes_from;
+use crate::model::{Model, referred};
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::normal;
+use renew_core::decide::plan::{MountSource, Mounts, Parent};
 
 impl Model<'_> {
     /// Lists the mounts of a service, with bind sources as they are written.

@@ -12,11 +12,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::mounts::clean;
-use crate::docker::engine::ContainerMount;
-use crate::maps::IntoMap;
-use crate::stacks::model::dollars::{escaped, plain};
-use crate::stacks::model::values::below;
-use crate::stacks::model::{Model, referred};
+use crate::model::dollars::{escaped, plain};
+use crate::model::values::below;
+use crate::model::{Model, referred};
+use renew_base::maps::IntoMap;
+use renew_clients::docker::engine::ContainerMount;
 
 /// The key with the path of the plain text, in a bind and in a top-level secret or config.
 const OPENED: &str = "x-opened";

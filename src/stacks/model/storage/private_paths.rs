@@ -6,11 +6,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::Model;
-use crate::stacks::model::variables::plain;
-use crate::state::StateDir;
-use crate::sys::disk::temp::is_in_temp_dir;
+use crate::model::Model;
+use crate::model::variables::plain;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::temp::is_in_temp_dir;
+use renew_core::state::StateDir;
 
 /// Refuses a model in which one of the named services uses a path that renew writes and removes.
 ///
@@ -60,8 +60,8 @@ mod tests {
     use serde_json::json;
 
     use super::refuse_private;
-    use crate::stacks::model::Model;
-    use crate::state::StateDir;
+    use crate::model::Model;
+    use renew_core::state::StateDir;
 
     #[test]
     fn a_link_does_not_hide_our_folders() {

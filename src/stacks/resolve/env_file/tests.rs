@@ -10,9 +10,9 @@ use std::{fs, io};
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{BYTES_MAX, Sample, read_when_stable, refuse_compose_keys, sample};
-use crate::problem::Problem;
-use crate::sys::exec::Cancel;
-use crate::sys::time::clock::{Clock, SystemClock};
+use renew_base::problem::Problem;
+use renew_base::sys::exec::Cancel;
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// A simulated clock and a file that follows it: the times of a real file would depend on the speed
 /// of the machine. The writer gets one turn during each wait.

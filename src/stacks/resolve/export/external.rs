@@ -12,9 +12,11 @@ use std::path::Path;
 
 use super::Export;
 use super::selection::check_size;
-use crate::git::{self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer};
-use crate::problem::Problem;
-use crate::sys::disk::fs::read_bounded;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::fs::read_bounded;
+use renew_clients::git::{
+    self, EntryKind, Git, POINTER_BYTES_MAX, TreeEntry, Unsupported, is_pointer,
+};
 
 impl Export {
     /// Refuses a target in which a file that compose reads would be missing, or an LFS pointer.
@@ -78,7 +80,7 @@ impl Export {
     }
 
     /// Spares [`Export::prepare_mounts`] the search for LFS files in the files and folders with these ids.
-    pub(in crate::stacks::resolve) fn know_without_pointers(&self, ids: &BTreeSet<String>) {
+    pub(in crate::resolve) fn know_without_pointers(&self, ids: &BTreeSet<String>) {
         self.without_pointers.borrow_mut().clone_from(ids);
     }
 
@@ -117,7 +119,7 @@ impl Export {
     ///
     /// # Errors
     /// `unsupported_submodule`, or the reason why it could not be fetched.
-    pub(crate) fn refuse_submodule(&self, path: &Path) -> Result<(), Problem> {
+    pub fn refuse_submodule(&self, path: &Path) -> Result<(), Problem> {
         let Ok(end) = self.links.inside(path) else { return Ok(()) };
         let mut entries = end.ancestors().filter_map(|above| self.entry(above.to_str()?));
         match entries.find(|entry| entry.kind == EntryKind::Submodule) {

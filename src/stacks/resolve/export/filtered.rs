@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml_or_env};
-use crate::git::{self, Git, Listing, TreeEntry};
-use crate::maps::IntoMap;
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::read_bounded;
-use crate::sys::disk::path::is_yaml;
+use renew_base::maps::IntoMap;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::read_bounded;
+use renew_base::sys::disk::path::is_yaml;
+use renew_clients::git::{self, Git, Listing, TreeEntry};
 
 /// The number of files in memory at a time, each of at most [`FILE_BYTES_MAX`].
 const FILES_AT_ONCE: usize = 16;

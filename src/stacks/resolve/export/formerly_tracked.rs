@@ -23,10 +23,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::selection::is_yaml_or_env;
-use crate::git::Git;
-use crate::problem::Problem;
-use crate::stacks::source::formerly_tracked::FormerlyTracked;
-use crate::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
+use crate::source::formerly_tracked::FormerlyTracked;
+use renew_base::problem::Problem;
+use renew_clients::git::Git;
+use renew_core::state::repository::formerly_tracked_files::FormerlyTrackedFiles;
 
 /// Where the host's own version of a formerly tracked file is, while git's index has the path.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl HostContent {
     ///
     /// # Errors
     /// When git cannot be run.
-    pub(crate) fn of(
+    pub fn of(
         git: &Git<'_>,
         untracked_by_target: &FormerlyTracked,
         stored_files: &FormerlyTrackedFiles,

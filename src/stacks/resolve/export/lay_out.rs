@@ -12,12 +12,12 @@ use std::{fs, io};
 use super::formerly_tracked::HostContent;
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
 use super::{Export, WriteError, is_folder};
-use crate::git::{EntryKind, Git, TreeEntry};
-use crate::problem::{Cause, Problem};
-use crate::stacks::resolve::spec::StackSpec;
-use crate::sys::disk::beneath::Beneath;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::text_or_empty;
+use crate::resolve::spec::StackSpec;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::beneath::Beneath;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_clients::git::{EntryKind, Git, TreeEntry};
 
 /// A number of files and their total size in bytes.
 #[derive(Debug, Clone, Copy)]
@@ -268,7 +268,7 @@ fn too_large(files: &[TreeEntry<'_>]) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::{Limit, fits, is_exportable, too_large};
-    use crate::git::{EntryKind, TreeEntry};
+    use renew_clients::git::{EntryKind, TreeEntry};
 
     #[test]
     fn the_size_limit_of_a_layout_is_enforced_and_reported() {

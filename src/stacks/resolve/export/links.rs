@@ -12,12 +12,12 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
-use crate::git::{Git, Listing};
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::beneath::Beneath;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::PATH_BYTES_MAX;
-use crate::sys::disk::path::LINKS_MAX;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::beneath::Beneath;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::PATH_BYTES_MAX;
+use renew_base::sys::disk::path::LINKS_MAX;
+use renew_clients::git::{Git, Listing};
 
 /// The end of a path after its links are followed.
 #[derive(Debug, PartialEq, Eq)]

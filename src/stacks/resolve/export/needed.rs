@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 
 use super::selection::FILE_BYTES_MAX;
 use super::{Export, WriteError};
-use crate::git::{EntryKind, Git, TreeEntry};
-use crate::problem::Problem;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{read_bounded, real};
-use crate::sys::disk::path::normal;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{read_bounded, real};
+use renew_base::sys::disk::path::normal;
+use renew_clients::git::{EntryKind, Git, TreeEntry};
 
 /// Writes those of the `files` that the export lacks, and applies git's checkout filters to them.
 /// Returns true if that changed the export, in which case the new content may name further files.

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::config::{Service, default_files};
-use crate::git::{EntryKind, TreeEntry};
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::disk::path::is_yaml;
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::disk::path::is_yaml;
+use renew_clients::git::{EntryKind, TreeEntry};
+use renew_core::config::{Service, default_files};
 
 /// The characters between names in a compose file, an env file or a script.
 const SEPARATORS: &[char] = &[
@@ -27,7 +27,7 @@ const IMPLICIT: &[&str] = &[".env", ".gitattributes"];
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Refuses a file of the repository that compose reads, if it is too large.
-pub(crate) fn check_size(path: &str, size: u64) -> Result<(), Problem> {
+pub fn check_size(path: &str, size: u64) -> Result<(), Problem> {
     if size <= FILE_BYTES_MAX {
         return Ok(());
     }

@@ -14,8 +14,8 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use crate::sys::disk::files::Files;
-use crate::sys::threads::mutex::locked;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::threads::mutex::locked;
 
 /// A private folder that stands for the root of the file system.
 #[derive(Debug)]
@@ -135,7 +135,7 @@ mod tests {
     use std::fs;
 
     use super::Surroundings;
-    use crate::sys::disk::fs::real;
+    use renew_base::sys::disk::fs::real;
 
     #[test]
     fn paths_above_the_repository_lead_where_they_lead_from_it() {
@@ -153,7 +153,7 @@ mod tests {
         fs::create_dir(&copy).unwrap();
         for (path, content) in [("../../../outside/app.env", "A=1"), ("../beside/x", "2")] {
             // Compose normalises paths lexically.
-            let place = crate::sys::disk::path::normal(&copy.join(path));
+            let place = renew_base::sys::disk::path::normal(&copy.join(path));
             assert_eq!(fs::read_to_string(&place).unwrap(), content, "{}", place.display());
             let on_host = surroundings.to_host(&place.to_string_lossy());
             assert_eq!(fs::read_to_string(on_host).unwrap(), content);

@@ -7,7 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
-use crate::git::{EntryKind, Listing};
+use renew_clients::git::{EntryKind, Listing};
 
 /// The lookups for one stack.
 #[derive(Default)]

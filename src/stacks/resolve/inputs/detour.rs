@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::file_scan::variables_of;
-use crate::docker::compose::{Scope, TempFile, home};
-use crate::problem::Problem;
-use crate::stacks::resolve::export::surroundings::Surroundings;
-use crate::sys::disk::path::normal;
+use crate::resolve::export::surroundings::Surroundings;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::path::normal;
+use renew_clients::docker::compose::{Scope, TempFile, home};
 
 /// The arguments for compose (its scope), changed so that variables lead into the export.
-pub(crate) struct Detour {
+pub struct Detour {
     /// The arguments for compose. They are valid as long as the detour lives.
     pub scope: Scope,
     override_files: Vec<TempFile>,

@@ -18,14 +18,14 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files::{Variables, interpolated};
-use crate::docker::compose::{Compose, Scope, TempFile, home, required_in_copy};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::stacks::model::privileges::paths;
-use crate::stacks::model::variables::plain;
-use crate::stacks::resolve::spec::DEADLINE;
-use crate::sys::disk::fs::{read_bounded, real, text_or_empty};
-use crate::sys::disk::path::normal;
-use crate::text::dotenv::assignments;
+use crate::model::privileges::paths;
+use crate::model::variables::plain;
+use crate::resolve::spec::DEADLINE;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::disk::fs::{read_bounded, real, text_or_empty};
+use renew_base::sys::disk::path::normal;
+use renew_base::text::dotenv::assignments;
+use renew_clients::docker::compose::{Compose, Scope, TempFile, home, required_in_copy};
 use texts::{decode, documents, escape_dollars};
 
 /// How far the authors of a stack are trusted. This matters when compose cannot parse the files one
@@ -157,7 +157,7 @@ impl FileScan<'_> {
     }
 
     /// Has compose parse one file of the stack, without looking at what it names.
-    pub(crate) fn document(&self, file: &Path) -> Result<Value, Problem> {
+    pub fn document(&self, file: &Path) -> Result<Value, Problem> {
         let (part, mut texts) =
             (Part { files: vec![file.to_owned()], ..Part::of_stack(&self.scope) }, Texts::new());
         if let Parsing::Failed(_) = self.load_documents(std::slice::from_ref(&part), &mut texts)? {

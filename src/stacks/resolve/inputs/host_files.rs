@@ -12,19 +12,19 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::referenced_files;
-use crate::maps::IntoMap;
-use crate::stacks::resolve::env_file::{BYTES_MAX, Env};
-use crate::stacks::resolve::export::{Export, Opened};
-use crate::stacks::resolve::spec::StackSpec;
-use crate::stacks::resolve::{Resolver, settings_places};
-use crate::state::record::settings::SettingsPlaces;
-use crate::sys::disk::fs::{Stamp, read_bounded, text_or_empty};
-use crate::sys::disk::path::{is_yaml, normal};
-use crate::text::dotenv::assignments;
+use crate::resolve::env_file::{BYTES_MAX, Env};
+use crate::resolve::export::{Export, Opened};
+use crate::resolve::spec::StackSpec;
+use crate::resolve::{Resolver, settings_places};
+use renew_base::maps::IntoMap;
+use renew_base::sys::disk::fs::{Stamp, read_bounded, text_or_empty};
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::dotenv::assignments;
+use renew_core::state::record::settings::SettingsPlaces;
 
 /// The files that a stack names for compose to read, as paths of the host.
 #[derive(Default)]
-pub(crate) struct ScannedFiles {
+pub struct ScannedFiles {
     /// All of them.
     pub all: BTreeSet<PathBuf>,
     /// The files that compose reads outside the export, the private copy of the commit. They count
@@ -53,7 +53,7 @@ impl Resolver<'_> {
     /// Three searches contribute. inotify has seen compose open the `opened` files. The `named`
     /// files occur in the text of the compose files, and the `scanned` ones were found by following
     /// those files before compose ran.
-    pub(crate) fn stamps(
+    pub fn stamps(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -95,7 +95,7 @@ impl Resolver<'_> {
     }
 
     /// The files that the opened compose files name, as paths of the host.
-    pub(crate) fn named_files(
+    pub fn named_files(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -120,7 +120,7 @@ impl Resolver<'_> {
     }
 
     /// Searches the tracked compose files of a stack for `x-renew`.
-    pub(crate) fn settings_places(
+    pub fn settings_places(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -139,18 +139,14 @@ impl Resolver<'_> {
     }
 
     /// The path and text of each compose file that the configuration lists for a stack.
-    pub(crate) fn compose_texts(
-        &self,
-        export: &Export,
-        spec: &StackSpec,
-    ) -> Vec<(PathBuf, String)> {
+    pub fn compose_texts(&self, export: &Export, spec: &StackSpec) -> Vec<(PathBuf, String)> {
         let (top, root) = (self.git.top(), export.root());
         let files = spec.files.iter();
         files.map(|file| (top.join(file), text_or_empty(&root.join(file), BYTES_MAX))).collect()
     }
 
     /// The path and text of each env file that compose may have read. Its errors quote them.
-    pub(crate) fn env_texts(
+    pub fn env_texts(
         &self,
         export: &Export,
         spec: &StackSpec,

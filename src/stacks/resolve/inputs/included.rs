@@ -4,17 +4,14 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use crate::sys::disk::path::normal;
-use crate::text::yaml::Yaml;
+use renew_base::sys::disk::path::normal;
+use renew_base::text::yaml::Yaml;
 
 /// The most files that are read for one stack.
 const FILES_MAX: usize = 200;
 
 /// Reads some compose files, and then those that they include.
-pub(crate) fn with_included(
-    files: &[PathBuf],
-    read: &dyn Fn(&Path) -> String,
-) -> Vec<(PathBuf, String)> {
+pub fn with_included(files: &[PathBuf], read: &dyn Fn(&Path) -> String) -> Vec<(PathBuf, String)> {
     let (mut unread, mut all) = (VecDeque::from(files.to_vec()), Vec::<(PathBuf, String)>::new());
     while let Some(file) = unread.pop_front().filter(|_| all.len() < FILES_MAX) {
         // Only files inside the repository are read, and each only once.

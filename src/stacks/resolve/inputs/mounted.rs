@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use crate::stacks::model::storage::mounts::seccomp_profile;
-use crate::stacks::model::{Model, inside};
-use crate::stacks::resolve::export::Export;
-use crate::sys::disk::path::normal;
+use crate::model::storage::mounts::seccomp_profile;
+use crate::model::{Model, inside};
+use crate::resolve::export::Export;
+use renew_base::sys::disk::path::normal;
 
 /// The paths of the commit that the containers of one stack get.
-pub(crate) struct MountedPaths {
+pub struct MountedPaths {
     /// All of them, except the root of the repository.
     pub all: BTreeSet<String>,
     /// For each mount that does not name its file directly, the links on its way and the path at
@@ -61,7 +61,7 @@ impl MountedPaths {
 
 /// The path in the working tree to which a path of the host leads; empty for the root. Links are
 /// followed only until the tree is reached, since the links inside may be those of another commit.
-pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
+pub fn in_tree(path: &Path, top: &Path) -> Option<String> {
     let from_the_root = path.ancestors().collect::<Vec<_>>().into_iter().rev();
     for above in from_the_root {
         if let Ok(reached) = fs::canonicalize(above).ok()?.strip_prefix(top) {
@@ -75,8 +75,8 @@ pub(crate) fn in_tree(path: &Path, top: &Path) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::in_tree;
-    use crate::sys::disk::files::Files;
-    use crate::sys::disk::fs::real;
+    use renew_base::sys::disk::files::Files;
+    use renew_base::sys::disk::fs::real;
 
     #[test]
     fn links_of_the_host_are_followed_into_the_tree_and_no_further() {

@@ -13,22 +13,22 @@ use std::path::{Path, PathBuf};
 use super::detour::Detour;
 use super::file_scan::{Authors, FileScan, Lead, NamedFiles, Reached};
 use super::host_files::ScannedFiles;
-use crate::docker::compose::Scope;
-use crate::docker::own_container::require_sight;
-use crate::problem::{Cause, Problem};
-use crate::secrets;
-use crate::stacks::model::Model;
-use crate::stacks::model::privileges::{all_asked_paths, asked_paths};
-use crate::stacks::resolve::Resolver;
-use crate::stacks::resolve::env_file::{BYTES_MAX, Env};
-use crate::stacks::resolve::export::{Export, needed};
-use crate::stacks::resolve::secrets::of_env_file;
-use crate::stacks::resolve::spec::StackSpec;
-use crate::stacks::resolve::state_paths::state_in_tree;
-use crate::stacks::resolve::unset_uses::has_alternative;
-use crate::state::Resolved;
-use crate::sys::container::Access;
-use crate::sys::disk::fs::{real, text_or_empty};
+use crate::model::Model;
+use crate::model::privileges::{all_asked_paths, asked_paths};
+use crate::resolve::Resolver;
+use crate::resolve::env_file::{BYTES_MAX, Env};
+use crate::resolve::export::{Export, needed};
+use crate::resolve::secrets::of_env_file;
+use crate::resolve::spec::StackSpec;
+use crate::resolve::state_paths::state_in_tree;
+use crate::resolve::unset_uses::has_alternative;
+use renew_base::problem::{Cause, Problem};
+use renew_base::secrets;
+use renew_base::sys::container::Access;
+use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_clients::docker::compose::Scope;
+use renew_clients::docker::own_container::require_sight;
+use renew_core::state::Resolved;
 
 /// The most scans of one stack. A further scan is needed whenever the last one changed the export.
 const SCANS_MAX: usize = 8;
@@ -74,7 +74,7 @@ impl Resolver<'_> {
 
     /// Puts the commit's version of every file that the stack names where compose will read it.
     /// Returns the scope in which compose finds them, and all named files but the stack's own.
-    pub(crate) fn prepare_inputs(
+    pub fn prepare_inputs(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -118,7 +118,7 @@ impl Resolver<'_> {
 
     /// As [`FileScan::checked_files`]. If the stack belongs to a `contained` service, compose files
     /// that the scan cannot parse are an error.
-    pub(crate) fn checked_files(
+    pub fn checked_files(
         &self,
         export: &Export,
         spec: &StackSpec,
@@ -140,7 +140,7 @@ impl Resolver<'_> {
 
     /// Checks the files again before compose runs with stand-ins, the made-up values for unset
     /// variables. With `${NAME:+PATH}`, a stand-in may lead compose to a file that was not checked.
-    pub(in crate::stacks::resolve) fn check_stand_ins(
+    pub(in crate::resolve) fn check_stand_ins(
         &self,
         spec: &StackSpec,
         scope: &Scope,
@@ -186,11 +186,7 @@ impl Resolver<'_> {
 
     /// Maps each path of a model that passes through a link of the commit to its end. The working
     /// tree may not have the link yet.
-    pub(crate) fn linked_paths(
-        &self,
-        export: &Export,
-        model: Model<'_>,
-    ) -> BTreeMap<String, String> {
+    pub fn linked_paths(&self, export: &Export, model: Model<'_>) -> BTreeMap<String, String> {
         let mut linked = BTreeMap::new();
         for path in all_asked_paths(model) {
             let Some(inside) = self.git().inside(Path::new(&path)) else { continue };

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::stacks::model::Model;
-use crate::stacks::resolve::export::selection::is_yaml_or_env;
-use crate::sys::disk::fs::PATH_BYTES_MAX;
-use crate::sys::disk::path::normal;
+use crate::model::Model;
+use crate::resolve::export::selection::is_yaml_or_env;
+use renew_base::sys::disk::fs::PATH_BYTES_MAX;
+use renew_base::sys::disk::path::normal;
 
 /// Keys of compose files whose values are files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];

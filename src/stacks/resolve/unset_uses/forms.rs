@@ -8,8 +8,8 @@
 use std::path::PathBuf;
 
 use super::places::StandIns;
-use crate::sys::disk::path::is_yaml;
-use crate::text::yaml::{Scalar, Yaml};
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::yaml::{Scalar, Yaml};
 
 /// The keys below which any text may stand.
 const FREE: [&str; 10] = [
@@ -48,7 +48,7 @@ enum Form {
 
 /// Returns up to two sets of stand-ins to try in turn: the likeliest ones for as many `names` as
 /// possible, and then more careful ones for fewer names.
-pub(crate) fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
+pub fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
     let files: Vec<Yaml> = texts
         .iter()
         .filter(|(path, _)| !names.is_empty() && is_yaml(path))

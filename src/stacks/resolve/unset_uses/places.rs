@@ -7,8 +7,8 @@
 
 use serde_json::Value;
 
-use crate::secrets::names_secret;
-use crate::stacks::model::values::{ENVIRONMENT, below};
+use crate::model::values::{ENVIRONMENT, below};
+use renew_base::secrets::names_secret;
 
 /// Variables with the values that stand in for them.
 pub(super) type StandIns<'n> = Vec<(&'n str, String)>;

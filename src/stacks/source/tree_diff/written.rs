@@ -17,20 +17,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{CacheState, Differences, TreeDiff};
-use crate::config::Service;
-use crate::config::default_files::ENV;
-use crate::decide::plan::Danger;
-use crate::git::worktree::written;
-use crate::git::worktree::written::{Released, ReleasedId};
-use crate::git::{self, Blob, Commit, Move, Written};
-use crate::problem::Problem;
-use crate::stacks::model::storage::mounts::seccomp_profile;
-use crate::stacks::source::formerly_tracked::{FormerlyTracked, has_compose_name};
-use crate::state::repository::written_files::WrittenFiles;
-use crate::state::repository::{formerly_tracked_files, written_files};
-use crate::state::{Resolved, ServiceRecord};
-use crate::sys::disk::lock::Lock;
-use crate::sys::disk::path::normal;
+use crate::model::storage::mounts::seccomp_profile;
+use crate::source::formerly_tracked::{FormerlyTracked, has_compose_name};
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_base::sys::disk::path::normal;
+use renew_clients::git::worktree::written;
+use renew_clients::git::worktree::written::{Released, ReleasedId};
+use renew_clients::git::{self, Blob, Commit, Move, Written};
+use renew_core::config::Service;
+use renew_core::config::default_files::ENV;
+use renew_core::decide::plan::Danger;
+use renew_core::state::repository::written_files::WrittenFiles;
+use renew_core::state::repository::{formerly_tracked_files, written_files};
+use renew_core::state::{Resolved, ServiceRecord};
 
 /// The files that tell git how to treat other files.
 const GIT_FILES: [&str; 3] = [".gitattributes", ".gitignore", ".gitmodules"];

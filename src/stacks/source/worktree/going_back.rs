@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{MoveCheck, Worktree};
-use crate::config::Service;
-use crate::git::worktree::untracking;
-use crate::git::{self, Move, Moves, Written};
-use crate::problem::{Cause, Problem};
-use crate::stacks::source::formerly_tracked::FormerlyTracked;
-use crate::stacks::source::path_owners::{covers, overlaps};
-use crate::stacks::source::target::short;
-use crate::stacks::source::tree_diff::Differences;
-use crate::state::repository::{formerly_tracked_files, torn_files};
+use crate::source::formerly_tracked::FormerlyTracked;
+use crate::source::path_owners::{covers, overlaps};
+use crate::source::target::short;
+use crate::source::tree_diff::Differences;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::git::worktree::untracking;
+use renew_clients::git::{self, Move, Moves, Written};
+use renew_core::config::Service;
+use renew_core::state::repository::{formerly_tracked_files, torn_files};
 
 /// Restores `paths` from an earlier `commit`, for a rollback. A path that another service uses
 /// stays, unless it was part of this service's failed change or a power cut has torn (damaged)

@@ -7,12 +7,12 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::{Moving, UsedPaths, Worktree};
-use crate::config::{Retention, Service};
-use crate::git::{self, LocalWork, Move, Moves, SavedWork};
-use crate::stacks::source::path_owners::covers;
-use crate::state::SavedWorkEntry;
-use crate::state::repository::local_work;
-use crate::sys::disk::lock::Lock;
+use crate::source::path_owners::covers;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::git::{self, LocalWork, Move, Moves, SavedWork};
+use renew_core::config::{Retention, Service};
+use renew_core::state::SavedWorkEntry;
+use renew_core::state::repository::local_work;
 
 /// The most edited files that a message names.
 const FILES_NAMED: usize = 10;
@@ -237,8 +237,8 @@ mod tests {
     use chrono::{DateTime, TimeDelta};
 
     use super::split_expired;
-    use crate::config::Retention;
-    use crate::state::SavedWorkEntry;
+    use renew_core::config::Retention;
+    use renew_core::state::SavedWorkEntry;
 
     #[test]
     fn generated_changes_do_not_displace_saved_manual_work() {

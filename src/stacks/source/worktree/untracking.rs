@@ -7,14 +7,16 @@ use std::collections::BTreeSet;
 
 use super::Worktree;
 use super::local_work::name_files;
-use crate::events::{self, Event};
-use crate::git::worktree::untracking;
-use crate::problem::Problem;
-use crate::stacks::source::tree_diff::written::RemovedData;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::repository::formerly_tracked_files;
-use crate::state::repository::formerly_tracked_files::{FormerlyTrackedFile, FormerlyTrackedFiles};
-use crate::sys::disk::lock::Lock;
+use crate::source::tree_diff::written::RemovedData;
+use crate::source::unmoved::Unmoved;
+use renew_base::problem::Problem;
+use renew_base::sys::disk::lock::Lock;
+use renew_clients::git::worktree::untracking;
+use renew_core::events::{self, Event};
+use renew_core::state::repository::formerly_tracked_files;
+use renew_core::state::repository::formerly_tracked_files::{
+    FormerlyTrackedFile, FormerlyTrackedFiles,
+};
 
 impl Worktree<'_> {
     /// Takes two kinds of files out of the index: those that the target (the commit to deploy)
@@ -75,7 +77,7 @@ impl Worktree<'_> {
 
     /// Lists the host's files for which the target has other content: formerly tracked files that
     /// the target tracks again, and written files that the service may not replace.
-    pub(crate) fn contested(&self, service: &str) -> Unmoved {
+    pub fn contested(&self, service: &str) -> Unmoved {
         let changes = self.diff().moves_for(service);
         let contested = changes.iter().filter(|it| it.is_contested() || it.written.is_some());
         Unmoved(contested.map(|change| change.path.clone()).collect())

@@ -10,12 +10,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::Contained;
-use crate::config::value::privilege::Ask;
-use crate::git::{self, Commit, EntryKind, Git, Move};
-use crate::problem::{Cause, Problem, Trouble};
-use crate::stacks::source::worktree::Worktree;
-use crate::sys::disk::fs::{PATH_BYTES_MAX, real};
-use crate::sys::disk::path::follow_links;
+use crate::source::worktree::Worktree;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::sys::disk::fs::{PATH_BYTES_MAX, real};
+use renew_base::sys::disk::path::follow_links;
+use renew_clients::git::{self, Commit, EntryKind, Git, Move};
+use renew_core::config::value::privilege::Ask;
 
 /// A path of the host that a container or a volume mounts.
 struct HostMount {

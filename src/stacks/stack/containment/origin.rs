@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::config::Service;
-use crate::config::value::name::normalised_project;
-use crate::docker::engine::Engine;
-use crate::problem::Problem;
-use crate::stacks::model::Model;
-use crate::stacks::stack::Stack;
-use crate::state::{Record, StateDir};
+use crate::model::Model;
+use crate::stack::Stack;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::Engine;
+use renew_core::config::Service;
+use renew_core::config::value::name::normalised_project;
+use renew_core::state::{Record, StateDir};
 
 /// The facts that show what a service has deployed and used so far.
 pub(super) struct Origin<'a> {
@@ -46,7 +46,7 @@ impl Origin<'_> {
     /// Returns true if the project of a stack is named after a discovered folder, has never been
     /// deployed by this service, and belongs to another of `all` services.
     pub fn is_taken(&self, stack: &Stack, all: &[Service]) -> bool {
-        let host = [crate::sys::env::hostname()];
+        let host = [renew_base::sys::env::hostname()];
         let mut others = all.iter().filter(|it| it.name != self.service.name && it.runs_on(&host));
         self.service.has_project_of_folder
             && !self.has_deployed(stack)

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Contained;
-use crate::clients::Clients;
-use crate::config::value::privilege::Ask;
-use crate::config::{Config, Service, tree_top};
-use crate::problem::Problem;
-use crate::stacks::model::Model;
-use crate::stacks::stack::builds;
-use crate::stacks::stack::working_tree::{TreeStack, in_working_tree};
+use crate::model::Model;
+use crate::stack::builds;
+use crate::stack::working_tree::{TreeStack, in_working_tree};
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_core::config::value::privilege::Ask;
+use renew_core::config::{Config, Service, tree_top};
 
 /// Lists what each compose service in the working tree requests beyond the service's own resources,
 /// whether that is allowed or not. Does not query the engine, so the owners of existing volumes are

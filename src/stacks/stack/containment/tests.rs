@@ -8,10 +8,10 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Contained, covers};
-use crate::config::value::choice::Thing;
-use crate::config::value::privilege::Ask;
-use crate::stacks::model::Model;
-use crate::sys::disk::fs::real;
+use crate::model::Model;
+use renew_base::sys::disk::fs::real;
+use renew_core::config::value::choice::Thing;
+use renew_core::config::value::privilege::Ask;
 
 /// A tree with git's folder, renew's state, data, and a link out of it, beside a folder `media`.
 fn tree(dir: &Path) -> Contained {

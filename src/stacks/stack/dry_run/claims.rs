@@ -7,14 +7,14 @@ use std::path::PathBuf;
 
 use super::reading::Reading;
 use super::sources::{finding, own_keys};
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, HostGlob, Service};
-use crate::decide::plan::ServiceKey;
-use crate::problem::{Cause, ROUTER_TAKEN};
-use crate::stacks::model::Model;
-use crate::stacks::model::network::traefik::{self, Router};
-use crate::stacks::model::network::{ports, sites};
-use crate::sys::net::ports::Port;
+use crate::model::Model;
+use crate::model::network::traefik::{self, Router};
+use crate::model::network::{ports, sites};
+use renew_base::problem::{Cause, ROUTER_TAKEN};
+use renew_base::sys::net::ports::Port;
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, HostGlob, Service};
+use renew_core::decide::plan::ServiceKey;
 
 /// The ports and names that the stacks checked so far want, keyed by a phrase such as
 /// `port 80/tcp`.

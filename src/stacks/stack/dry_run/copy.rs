@@ -7,21 +7,21 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::config::value::name::normalised_project;
-use crate::git::Git;
-use crate::git::objects::tracked;
-use crate::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
-use crate::problem::{Cause, Problem};
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::stacks::stack::encrypted_env;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::fs::{read_bounded, real};
-use crate::sys::disk::path::is_yaml;
-use crate::sys::disk::temp::TempDir;
-use crate::sys::disk::trust::temp_dir;
+use crate::resolve::env_file::BYTES_MAX;
+use crate::stack::encrypted_env;
+use renew_base::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::fs::{read_bounded, real};
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::sys::disk::temp::TempDir;
+use renew_base::sys::disk::trust::temp_dir;
+use renew_clients::git::Git;
+use renew_clients::git::objects::tracked;
+use renew_core::config::value::name::normalised_project;
 
 /// The copy. It is removed on drop.
-pub(crate) struct CloneCopy<'a> {
+pub struct CloneCopy<'a> {
     git: &'a Git<'a>,
     /// The temporary folder, which plays the part of `/`. A clone at `/srv/shop` is copied to
     /// `srv/shop` in it, so that a path such as `../.env` still ends inside this folder.

@@ -11,17 +11,17 @@ use serde_json::Value;
 use super::copy::{CloneCopy, unwritable};
 use super::sources::{Sources, finding};
 use super::stand_ins::StandIns;
-use crate::config::Diagnostic;
-use crate::config::value::ValueError;
-use crate::docker::compose::{Compose, Scope, rejection};
-use crate::problem::foreign::compose::{self as foreign, Fault};
-use crate::problem::{Cause, Problem};
-use crate::stacks::model::parse;
-use crate::stacks::resolve::export::selection::check_size;
-use crate::stacks::resolve::inputs::file_scan::{Authors, FileScan};
-use crate::stacks::resolve::spec::DEADLINE;
-use crate::sys::disk::path::normal;
-use crate::text::yaml::lines;
+use crate::model::parse;
+use crate::resolve::export::selection::check_size;
+use crate::resolve::inputs::file_scan::{Authors, FileScan};
+use crate::resolve::spec::DEADLINE;
+use renew_base::problem::foreign::compose::{self as foreign, Fault};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::path::normal;
+use renew_base::text::yaml::lines;
+use renew_clients::docker::compose::{Compose, Scope, rejection};
+use renew_core::config::Diagnostic;
+use renew_core::config::value::ValueError;
 
 /// The most tries for one stack. Each missing env file takes a try.
 const TRIES_MAX: usize = 300;

@@ -6,14 +6,14 @@
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
-use crate::config::value::ValueError;
-use crate::config::{Diagnostic, Extent};
-use crate::problem::foreign::compose::{blames_file, last_word, mentions, names_key};
-use crate::stacks::resolve::env_file::BYTES_MAX;
-use crate::stacks::resolve::secrets::hide_in_error;
-use crate::sys::disk::fs::text_or_empty;
-use crate::sys::disk::path::is_yaml;
-use crate::text::yaml::{Scalar, Yaml};
+use crate::resolve::env_file::BYTES_MAX;
+use crate::resolve::secrets::hide_in_error;
+use renew_base::problem::foreign::compose::{blames_file, last_word, mentions, names_key};
+use renew_base::sys::disk::fs::text_or_empty;
+use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::yaml::{Scalar, Yaml};
+use renew_core::config::value::ValueError;
+use renew_core::config::{Diagnostic, Extent};
 
 /// The texts of compose files and env files.
 #[derive(Default)]

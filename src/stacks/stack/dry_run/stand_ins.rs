@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::sources::{Sources, own_keys};
-use crate::problem::foreign::compose::{
+use crate::resolve::unset_uses::forms::guesses;
+use crate::resolve::unset_variables::references;
+use renew_base::problem::foreign::compose::{
     mentions, required_variables, unset_variable, wants_switch,
 };
-use crate::stacks::resolve::unset_uses::forms::guesses;
-use crate::stacks::resolve::unset_variables::references;
-use crate::text::dotenv::value_of;
-use crate::text::yaml::Scalar;
+use renew_base::text::dotenv::value_of;
+use renew_base::text::yaml::Scalar;
 
 /// The keys that take only certain words (compose-spec.json), each with a valid word.
 #[rustfmt::skip] // A table.

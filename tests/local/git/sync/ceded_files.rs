@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Site, ended_or_killed};
 use crate::git::fixture::write;
 use crate::git::signatures::{list, publish_by_ssh, ssh_key};
-use crate::needs;
+use renew_test_kit::needs;
 
 /// A host that has edited `.env`, and has yet to fetch the commit that cedes it.
 fn site() -> Site {

@@ -95,7 +95,7 @@ fn ssh_site() -> (Site, Server) {
 
 #[test]
 fn a_key_and_pinned_host_keys_of_the_configuration_are_used() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (site, server) = ssh_site();
@@ -115,7 +115,7 @@ fn a_key_and_pinned_host_keys_of_the_configuration_are_used() {
 
 #[test]
 fn a_host_key_that_changed_is_refused() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (site, server) = ssh_site();
@@ -129,7 +129,7 @@ fn a_host_key_that_changed_is_refused() {
 
 #[test]
 fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
-    if !crate::needs::programs(&["ssh", "sshd"]) {
+    if !renew_test_kit::needs::programs(&["ssh", "sshd"]) {
         return;
     }
     let (site, server) = ssh_site();
@@ -159,11 +159,11 @@ fn the_owners_ssh_configuration_is_used_and_nothing_is_asked() {
     assert_eq!(sync(1).refused().reason, "git_host_key");
     known_hosts(&site.world, server.port, "hostkey");
     site.world.git(&site.world.host, &["config", "core.sshCommand", &command]);
-    let job = renew::sys::exec::Job::new("ssh-keygen", Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+    let job = renew_base::sys::exec::Job::new("ssh-keygen", Duration::from_secs(60))
+        .env("PATH", renew_base::sys::env::search_path())
         .args(["-q", "-p", "-P", "", "-N", "secret", "-f"])
         .arg(site.path("client"));
-    use renew::sys::exec::{Exec, SystemExec};
+    use renew_base::sys::exec::{Exec, SystemExec};
     assert!(SystemExec::default().run(&job).unwrap().ok());
     let said = sync(1);
     assert_eq!(said.refused().reason, "git_auth", "{said:?}");

@@ -8,7 +8,7 @@ use super::Site;
 use crate::git::fixture::write;
 use crate::git::locks::lock;
 use crate::git::repair::spoil;
-use crate::needs;
+use renew_test_kit::needs;
 
 /// A site whose clone has these formats. New repositories get the defaults of git 3, if git knows them.
 fn site(hash: &str, references: &str) -> Option<Site> {

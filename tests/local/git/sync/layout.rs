@@ -125,7 +125,7 @@ fn a_state_directory_that_others_can_write_or_replace_is_refused() {
     refused("var/lib/state");
     chmod(&site.path("var/lib/state"), 0o700);
     site.synced();
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     for open in ["var/lib", "var"] {

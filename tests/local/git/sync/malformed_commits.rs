@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use renew::sys::exec::{Exec, Job, SystemExec};
+use renew_base::sys::exec::{Exec, Job, SystemExec};
 use serde_json::json;
 
 use super::{Finished, Site};
@@ -16,7 +16,7 @@ type Entry<'e> = (&'e str, &'e [u8], &'e str);
 /// Writes an object into the remote without validation, and returns its id.
 fn object(world: &World, kind: &str, content: &[u8]) -> String {
     let mut job = Job::new("git", Duration::from_secs(60))
-        .env("PATH", renew::sys::env::search_path())
+        .env("PATH", renew_base::sys::env::search_path())
         .args(["hash-object", "-t", kind, "--literally", "-w", "--stdin"]);
     job.cwd = Some(world.remote.clone());
     job.stdin = Some(content.to_vec());

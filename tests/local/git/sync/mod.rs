@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use renew::sys::clock::{Clock, SystemClock};
+use renew_base::sys::time::clock::{Clock, SystemClock};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -109,7 +109,7 @@ impl Site {
     /// The binary with these arguments.
     pub fn command(&self, args: &str) -> Command {
         let mut renew = Command::new(env!("CARGO_BIN_EXE_renew"));
-        let path = renew::sys::env::search_path().into_string().unwrap();
+        let path = renew_base::sys::env::search_path().into_string().unwrap();
         renew
             .current_dir(self.path(""))
             .args(["--config", "renew.json"])

@@ -9,7 +9,7 @@ use crate::git::ownership::{SOMEBODY, give_to};
 
 /// A site whose tree and remote belong to [`SOMEBODY`]; `None` unless the test runs as root.
 pub fn site_of_somebody() -> Option<Site> {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return None;
     }
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);

@@ -38,7 +38,7 @@ const NAMING: &[&str] = &[
 
 /// A site whose files use filters, with a program that records being run.
 fn site() -> Option<Site> {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return None;
     }
     let site = Site::with(&[

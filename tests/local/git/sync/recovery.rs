@@ -26,7 +26,7 @@ const LOCKS: [&str; 3] = ["index.lock", "refs/heads/main.lock", "refs/remotes/or
 #[test]
 fn stale_locks_are_removed_and_the_sync_goes_on() {
     // Only root can check that no git of another user is running here.
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let site = site();
@@ -50,7 +50,7 @@ fn stale_locks_are_removed_and_the_sync_goes_on() {
 
 #[test]
 fn a_lock_that_may_be_in_use_is_waited_for() {
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     for name in LOCKS {
@@ -74,7 +74,7 @@ fn a_lock_that_may_be_in_use_is_waited_for() {
 fn another_renew_that_locks_the_repository_is_reported() {
     let site = site();
     let path = site.world.host.join(".git/renew.lock");
-    let held = renew::sys::lock::Lock::try_take(&path).unwrap();
+    let held = renew_base::sys::disk::lock::Lock::try_take(&path).unwrap();
     site.config(&serde_json::json!({
         "repo": { "dir": "host" }, "state_dir": "state",
         "services": [{ "name": "shop", "compose_files": ["shop/c.yml"], "timeouts": { "git": "4s" } }],

@@ -16,7 +16,7 @@ use crate::git::fixture::{Snapshot, assert_same, snapshot, write};
 use crate::git::ownership::{SOMEBODY, give_to};
 
 fn site_of_root() -> Option<Site> {
-    crate::needs::root().then(|| Site::with(&[("shop/c.yml", "1")]))
+    renew_test_kit::needs::root().then(|| Site::with(&[("shop/c.yml", "1")]))
 }
 
 fn chmod(path: &Path, mode: u32) {

@@ -135,7 +135,7 @@ fn a_silent_or_slow_server_times_out() {
 
 #[test]
 fn a_silent_ssh_server_times_out() {
-    if !crate::needs::programs(&["ssh"]) {
+    if !renew_test_kit::needs::programs(&["ssh"]) {
         return;
     }
     let (site, server) = (hurried(), Server::start(Behaviour::Silence));
@@ -151,7 +151,7 @@ fn a_silent_name_server_times_out() {
     let site = hurried();
     let url = "http://git.example.org/x.git";
     set_url(&site.world, url);
-    if !crate::needs::root() {
+    if !renew_test_kit::needs::root() {
         return;
     }
     let _nameserver = UdpSocket::bind("127.0.53.7:53").unwrap();
@@ -169,7 +169,7 @@ fn a_silent_name_server_times_out() {
 
 #[test]
 fn a_remote_error_has_the_address_and_a_resolution() {
-    if !crate::needs::programs(&["ssh"]) {
+    if !renew_test_kit::needs::programs(&["ssh"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1"), ("a", "1")]);

@@ -9,7 +9,7 @@ use crate::git::signatures::{
 
 #[test]
 fn only_commits_of_the_openpgp_keyring_are_deployed() {
-    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+    if !renew_test_kit::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);
@@ -36,7 +36,7 @@ fn only_commits_of_the_openpgp_keyring_are_deployed() {
 
 #[test]
 fn a_manual_checkout_or_new_clone_is_still_verified() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);
@@ -77,7 +77,7 @@ fn a_manual_checkout_or_new_clone_is_still_verified() {
 
 #[test]
 fn only_commits_of_listed_ssh_keys_are_deployed() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);
@@ -95,7 +95,7 @@ fn only_commits_of_listed_ssh_keys_are_deployed() {
 
 #[test]
 fn a_signed_tag_as_the_tip_of_the_branch_is_refused() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);
@@ -128,7 +128,7 @@ fn name_a_verifier(site: &Site) {
 
 #[test]
 fn the_repositorys_ssh_verifier_and_signers_are_ignored() {
-    if !crate::needs::programs(&["ssh-keygen"]) {
+    if !renew_test_kit::needs::programs(&["ssh-keygen"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);
@@ -149,7 +149,7 @@ fn the_repositorys_ssh_verifier_and_signers_are_ignored() {
 
 #[test]
 fn the_repositorys_openpgp_verifier_is_ignored() {
-    if !crate::needs::programs(&["gpg", "gpg-agent"]) {
+    if !renew_test_kit::needs::programs(&["gpg", "gpg-agent"]) {
         return;
     }
     let site = Site::with(&[("shop/c.yml", "1")]);

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::plan::ServiceKey;
-use crate::git::{Move, Written};
-use crate::problem::{FILE_NOT_RESTORED, Problem};
-use crate::reconcile::report::{Outcome, ServiceReport};
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::files::{git_wins, written_files};
-use crate::stacks::source::target::short;
-use crate::state::host_files::HostFiles;
-use crate::state::{Record, ServiceRecord};
-use crate::text::list::join_first;
-use crate::text::sanitize::shell_word;
+use crate::report::{Outcome, ServiceReport};
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::targets::files::{git_wins, written_files};
+use renew_base::problem::{FILE_NOT_RESTORED, Problem};
+use renew_base::text::list::join_first;
+use renew_base::text::sanitize::shell_word;
+use renew_clients::git::{Move, Written};
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::host_files::HostFiles;
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::source::target::short;
 
 /// Warns of those files for the `returning` versions. It comes after the move, and before they start.
 ///

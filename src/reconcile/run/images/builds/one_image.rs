@@ -9,25 +9,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::rivals;
-use crate::decide::plan::{Fetch, ImageFact, Registry};
-use crate::docker::engine::ImageId;
-use crate::docker::reference::listed;
-use crate::problem::{Cause, Owner, Problem};
-use crate::reconcile::images::UnavailableImages;
-use crate::reconcile::images::build::{Build, OwnBases, built_id, take_build_lock};
-use crate::reconcile::images::prune::ImagesBeforePull;
-use crate::reconcile::images::pull::Pulls;
-use crate::reconcile::images::pull_job::{PullJob, PullJobs};
-use crate::reconcile::images::tags::{as_tag, name_publicly, private_name, tag};
-use crate::reconcile::observe::images::builds::names_here;
-use crate::reconcile::observe::images::local_image::local_id;
-use crate::reconcile::run::images::pull::record_pull_time;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::stacks::stack::builds::{Source, Sources};
-use crate::stacks::stack::containment::not_allowed;
-use crate::state::{BaseImages, BuiltImage};
-use crate::wait::{Halt, Resumable, WaitReason};
+use crate::images::UnavailableImages;
+use crate::images::build::{Build, OwnBases, built_id, take_build_lock};
+use crate::images::prune::ImagesBeforePull;
+use crate::images::pull::Pulls;
+use crate::images::pull_job::{PullJob, PullJobs};
+use crate::images::tags::{as_tag, name_publicly, private_name, tag};
+use crate::observe::images::builds::names_here;
+use crate::observe::images::local_image::local_id;
+use crate::run::images::pull::record_pull_time;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use renew_base::problem::{Cause, Owner, Problem};
+use renew_clients::docker::engine::ImageId;
+use renew_clients::docker::reference::listed;
+use renew_clients::wait::{Halt, Resumable, WaitReason};
+use renew_core::decide::plan::{Fetch, ImageFact, Registry};
+use renew_core::state::{BaseImages, BuiltImage};
+use renew_stacks::stack::builds::{Source, Sources};
+use renew_stacks::stack::containment::not_allowed;
 
 /// The image to build.
 pub struct BuildJob<'a> {

@@ -8,26 +8,26 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::config::value::choice::Whole;
-use crate::config::value::privilege::Ask;
-use crate::decide::plan::Action;
-use crate::docker::engine::ImageId;
-use crate::docker::reference::listed;
-use crate::git::Commit;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::images::build::{Build, OwnBases, built_id, take_build_lock};
-use crate::reconcile::images::tags::private_name;
-use crate::reconcile::observe::images::builds::names_here;
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::{LockedRecord, RunScope};
-use crate::reconcile::takeover::origin::resolve_at;
-use crate::stacks::source::target::short;
-use crate::stacks::stack::builds::Sources;
-use crate::stacks::stack::{Stack, Stacks, declared};
-use crate::state::{BuiltImage, Record, releases};
-use crate::wait::{Halt, Resumable, WaitReason};
+use crate::images::build::{Build, OwnBases, built_id, take_build_lock};
+use crate::images::tags::private_name;
+use crate::observe::images::builds::names_here;
+use crate::observe::images::local_image::is_here;
+use crate::run::plan::Plan;
+use crate::run::scope::{LockedRecord, RunScope};
+use crate::takeover::origin::resolve_at;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::ImageId;
+use renew_clients::docker::reference::listed;
+use renew_clients::git::Commit;
+use renew_clients::wait::{Halt, Resumable, WaitReason};
+use renew_core::config::value::choice::Whole;
+use renew_core::config::value::privilege::Ask;
+use renew_core::decide::plan::Action;
+use renew_core::state::{BuiltImage, Record, releases};
+use renew_stacks::source::target::short;
+use renew_stacks::stack::builds::Sources;
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// The second build of one image.
 pub struct Rebuild {

@@ -4,11 +4,11 @@
 //! Image names belong to the whole host. If two stacks both build `app:latest`, one of them would
 //! run the code of the other. This is checked right before each build, and in a preview.
 
-use crate::docker::reference::is_same_name;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::builds::Sources;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::reference::is_same_name;
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::builds::Sources;
 
 /// Fails if there is a rival in this service, or in another that has recorded a build under the
 /// name. A run calls this while it holds the lock that allows one build at a time. So of two new

@@ -4,11 +4,11 @@
 
 use std::path::Path;
 
-use crate::config::ByCommit;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::targets::listed_ids::file_of;
-use crate::reconcile::run::targets::versions::{Change, Versions};
-use crate::stacks::stack::declared;
+use crate::run::targets::listed_ids::file_of;
+use crate::run::targets::versions::{Change, Versions};
+use renew_base::problem::{Cause, Problem};
+use renew_core::config::ByCommit;
+use renew_stacks::stack::declared;
 
 /// Returns true if a commit may approve these changes. It may if only the stack's own `x-renew`
 /// asks for approval, since whoever can push could drop that setting as well. If renew.json asks,

@@ -2,9 +2,9 @@
 //! speak of an unset variable or a bad configuration, so this module adds a hint that names the
 //! file.
 
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::stack::encrypted_env::{encrypted_env_in, vault_in};
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_stacks::stack::encrypted_env::{encrypted_env_in, vault_in};
 
 /// Adds the file to the message of a problem that variables may cause.
 pub fn explain(scope: RunScope<'_>, mut problem: Problem) -> Problem {

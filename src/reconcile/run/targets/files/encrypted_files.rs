@@ -7,20 +7,20 @@
 
 use std::path::Path;
 
-use crate::decide::plan::{Desired, SealedSecret, ServiceKey};
-use crate::decide::waves::reachable;
-use crate::docker::engine::Container;
-use crate::problem::foreign::decrypt::extension_if_sops;
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::resolve::export::PROGRAM;
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
+use crate::run::scope::RunScope;
+use renew_base::problem::foreign::decrypt::extension_if_sops;
+use renew_base::problem::{Cause, Problem};
+use renew_clients::docker::engine::Container;
+use renew_core::decide::plan::{Desired, SealedSecret, ServiceKey};
+use renew_core::decide::waves::reachable;
+use renew_core::state::Record;
+use renew_stacks::resolve::export::PROGRAM;
+use renew_stacks::stack::Stacks;
 
 /// Lists in `sealed` of each desired stack the encrypted secrets that are new to their compose
 /// services. ("Sealed" means encrypted with sops.) Does nothing if the target commit does not
 /// resolve.
-pub(in crate::reconcile::run::targets) fn enter(
+pub(in crate::run::targets) fn enter(
     scope: RunScope<'_>,
     stacks: &Stacks,
     record: &Record,

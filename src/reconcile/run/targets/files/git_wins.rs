@@ -6,18 +6,18 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::config::stack_settings::{Block, listed_files};
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::storage::mounts::writable_by;
-use crate::stacks::model::{Model, inside};
-use crate::stacks::stack::Stacks;
-use crate::state::host_files::HostFiles;
-use crate::state::{Record, ServiceRecord, releases};
-use crate::sys::disk::fs::{read_bounded, real};
-use crate::text::list::join_first;
-use crate::text::sanitize::shell_word;
+use crate::run::scope::RunScope;
+use renew_base::sys::disk::fs::{read_bounded, real};
+use renew_base::text::list::join_first;
+use renew_base::text::sanitize::shell_word;
+use renew_core::config::stack_settings::{Block, listed_files};
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::state::host_files::HostFiles;
+use renew_core::state::{Record, ServiceRecord, releases};
+use renew_stacks::model::storage::mounts::writable_by;
+use renew_stacks::model::{Model, inside};
+use renew_stacks::stack::Stacks;
 
 /// The compose services that can write each such file, by its path in the repository.
 pub type Writers = BTreeMap<String, Keys>;

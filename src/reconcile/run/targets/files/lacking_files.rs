@@ -10,19 +10,19 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::decide::plan::{DangerKind, Desired, ServiceKey, dangers};
-use crate::reconcile::observe::Observation;
-use crate::reconcile::record::elsewhere;
-use crate::stacks::model::inside;
-use crate::stacks::model::storage::binds::binds_of;
-use crate::stacks::stack::{Stack, Stacks, declared};
-use crate::state::ServiceRecord;
-use crate::sys::disk::files::Files;
-use crate::sys::disk::folders::has_only;
-use crate::sys::disk::fs::real;
-use crate::sys::disk::host_path::is_gone;
-use crate::sys::disk::path::normal;
-use crate::text::sanitize::one_line;
+use crate::observe::Observation;
+use crate::record::elsewhere;
+use renew_base::sys::disk::files::Files;
+use renew_base::sys::disk::folders::has_only;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::host_path::is_gone;
+use renew_base::sys::disk::path::normal;
+use renew_base::text::sanitize::one_line;
+use renew_core::decide::plan::{DangerKind, Desired, ServiceKey, dangers};
+use renew_core::state::ServiceRecord;
+use renew_stacks::model::inside;
+use renew_stacks::model::storage::binds::binds_of;
+use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// The most files that a refusal names inside one mounted folder. With more, it names the folder.
 const NAMED_IN_FOLDER_MAX: usize = 5;
@@ -49,7 +49,7 @@ struct Places {
 impl LackingFiles {
     /// Collects the places to compare for each project whose move is refused. They cover all its
     /// compose services that run from another directory, since one consent lets them all move.
-    pub(in crate::reconcile::run::targets) fn find(
+    pub(in crate::run::targets) fn find(
         worktree_root: &Path,
         stacks: &Stacks,
         desired: &Desired,
@@ -84,7 +84,7 @@ impl LackingFiles {
 
 /// Finds the projects from another directory that can move without loss: renew has adopted all their
 /// containers, and none of them uses a file of that directory.
-pub(in crate::reconcile::run::targets) fn free_to_move(
+pub(in crate::run::targets) fn free_to_move(
     worktree_root: &Path,
     stacks: &Stacks,
     desired: &Desired,

@@ -2,9 +2,9 @@
 //! commit lacks. Git can tell whether the file was renamed; if it was not, the stack was probably
 //! meant to be retired.
 
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
+use crate::run::scope::RunScope;
+use renew_base::problem::{Cause, Problem};
+use renew_core::state::Record;
 
 /// Adds the new path to the problem of a missing compose file, or the way to retire its stack.
 pub fn explain(scope: RunScope<'_>, record: &Record, mut problem: Problem) -> Problem {

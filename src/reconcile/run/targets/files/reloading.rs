@@ -5,12 +5,12 @@
 //! the fix. A writer of a file under `git_wins` has to stop anyway, or it might overwrite git's content.
 
 use super::git_wins::Writers;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Desired, FilesAction};
-use crate::docker::engine::State;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::engine::State;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Desired, FilesAction};
 
 /// Finds those compose services.
 ///

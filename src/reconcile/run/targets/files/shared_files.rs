@@ -9,14 +9,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::effective_version::{SharedFile, WaitList, Waiter, Why};
-use crate::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
-use crate::problem::{Cause, Problem};
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::skipped_rollback::hindrance;
-use crate::stacks::source::path_owners::{FailedFile, failed_files, overlaps};
-use crate::stacks::stack::Stacks;
-use crate::state::{Forward, Quarantine, Record, ServiceRecord, releases};
+use crate::run::scope::RunScope;
+use crate::run::skipped_rollback::hindrance;
+use renew_base::problem::{Cause, Problem};
+use renew_core::decide::effective_version::{SharedFile, WaitList, Waiter, Why};
+use renew_core::decide::plan::{Changes, Desired, DesiredService, ServiceKey};
+use renew_core::state::{Forward, Quarantine, Record, ServiceRecord, releases};
+use renew_stacks::source::path_owners::{FailedFile, failed_files, overlaps};
+use renew_stacks::stack::Stacks;
 
 /// Adds waits for the files with which another service has failed, and for the compose services
 /// that mount them. Sets those that have already changed with such a file back to their earlier

@@ -24,23 +24,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::shared_files::is_same;
-use crate::decide::effective_version::Decision;
-use crate::decide::needs::Keys;
-use crate::decide::plan::{Changes, ServiceKey};
-use crate::key_text::KeyText;
-use crate::problem::{Problem, Trouble};
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::Target;
-use crate::reconcile::run::targets::difference::redeclared;
-use crate::reconcile::takeover::origin::resolve_at;
-use crate::stacks::model::Model;
-use crate::stacks::source::path_owners::overlaps;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::source::worktree::Moving;
-use crate::stacks::stack::{Stack, own};
-use crate::state::record::pending::{Declaration, InactiveChange, StackFiles};
-use crate::state::{Record, Resolved, ServiceRecord};
-use crate::sys::sha256::sha256;
+use crate::run::scope::RunScope;
+use crate::run::targets::Target;
+use crate::run::targets::difference::redeclared;
+use crate::takeover::origin::resolve_at;
+use renew_base::key_text::KeyText;
+use renew_base::problem::{Problem, Trouble};
+use renew_base::sys::sha256::sha256;
+use renew_core::decide::effective_version::Decision;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::{Changes, ServiceKey};
+use renew_core::state::record::pending::{Declaration, InactiveChange, StackFiles};
+use renew_core::state::{Record, Resolved, ServiceRecord};
+use renew_stacks::model::Model;
+use renew_stacks::source::path_owners::overlaps;
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::source::worktree::Moving;
+use renew_stacks::stack::{Stack, own};
 
 /// The choice for the stacks whose files are concerned by a wait.
 #[derive(Default)]

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::{git_wins, stack_files};
-use crate::decide::plan::{Danger, DangerKind, ServiceKey};
-use crate::git::{Move, Written};
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::Target;
-use crate::stacks::model::storage::mounts::writable_by;
-use crate::stacks::model::{Model, inside};
-use crate::stacks::source::path_owners::overlaps;
-use crate::stacks::source::tree_diff::written::Conflict;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::state::{OrderStage, Record, ServiceRecord, releases};
+use crate::run::scope::RunScope;
+use crate::run::targets::Target;
+use renew_base::problem::Problem;
+use renew_clients::git::{Move, Written};
+use renew_core::decide::plan::{Danger, DangerKind, ServiceKey};
+use renew_core::state::{OrderStage, Record, ServiceRecord, releases};
+use renew_stacks::model::storage::mounts::writable_by;
+use renew_stacks::model::{Model, inside};
+use renew_stacks::source::path_owners::overlaps;
+use renew_stacks::source::tree_diff::written::Conflict;
+use renew_stacks::source::unmoved::Unmoved;
 
 /// Lists the written files for which git has other content, accepted or not. Nobody is asked about
 /// a file that no compose service mounts, or whose users all stay as they are because they were

@@ -7,17 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::clients::Clients;
-use crate::decide::plan::{ImageFact, ServiceKey};
-use crate::docker::engine::ImageId;
-use crate::docker::reference::Reference;
-use crate::maps::IntoMap;
-use crate::problem::Problem;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::Target;
-use crate::stacks::stack::builds::Sources;
-use crate::stacks::stack::{Stack, Stacks};
-use crate::state::{Record, ServiceRecord};
+use crate::run::scope::RunScope;
+use crate::run::targets::Target;
+use renew_base::maps::IntoMap;
+use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::ImageId;
+use renew_clients::docker::reference::Reference;
+use renew_core::decide::plan::{ImageFact, ServiceKey};
+use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::stack::builds::Sources;
+use renew_stacks::stack::{Stack, Stacks};
 
 impl Target {
     /// Notes which of the `references` that a dry run would pull are mounted as volumes. Returns

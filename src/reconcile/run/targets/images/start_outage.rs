@@ -8,20 +8,18 @@
 
 use chrono::{DateTime, Utc};
 
-use crate::decide::effective_version::{Waiter, Why};
-use crate::decide::plan::{DesiredService, Registry, ServiceKey};
-use crate::docker::engine::has_start_event;
-use crate::problem::Problem;
-use crate::problem::foreign::engine::least_uptime;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::versions::Versions;
-use crate::state::containers::start_outage::StartOutage;
+use crate::run::scope::RunScope;
+use crate::run::targets::versions::Versions;
+use renew_base::problem::Problem;
+use renew_base::problem::foreign::engine::least_uptime;
+use renew_clients::docker::engine::has_start_event;
+use renew_core::decide::effective_version::{Waiter, Why};
+use renew_core::decide::plan::{DesiredService, Registry, ServiceKey};
+use renew_core::state::containers::start_outage::StartOutage;
 
 /// Lists a wait for each compose service whose tag has moved (`db:latest` names a new image), if an
 /// outage lasts. Reads no file and sends no request unless a tag has moved.
-pub(in crate::reconcile::run::targets) fn waits(
-    at: &Versions<'_>,
-) -> Result<Vec<(Waiter, Why)>, Problem> {
+pub(in crate::run::targets) fn waits(at: &Versions<'_>) -> Result<Vec<(Waiter, Why)>, Problem> {
     let scope = at.scope;
     let moved = at.desired.services().filter_map(|(key, declared)| moved_tag(at, key, declared));
     let moved = Vec::from_iter(moved);

@@ -11,14 +11,14 @@
 //!
 //! So a failed pull never leads to a build, which would deploy a commit that CI has rejected.
 
-use crate::decide::plan::{Builder, ServiceKey};
-use crate::docker::reference::{Named, Reference};
-use crate::problem::Problem;
-use crate::reconcile::observe::images::origin::is_made_here;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::build::{Section, Supplier};
-use crate::stacks::stack::Stacks;
-use crate::state::Record;
+use crate::observe::images::origin::is_made_here;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_clients::docker::reference::{Named, Reference};
+use renew_core::decide::plan::{Builder, ServiceKey};
+use renew_core::state::Record;
+use renew_stacks::model::build::{Section, Supplier};
+use renew_stacks::stack::Stacks;
 
 /// Enters the suppliers into the stacks.
 ///

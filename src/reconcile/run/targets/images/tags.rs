@@ -7,15 +7,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Action, Builder, Changes, ContainerState, ImageFact, Lifetime};
-use crate::problem::Problem;
-use crate::reconcile::images::pulled_tags;
-use crate::reconcile::images::tags::as_tag;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::local_image::{is_here, parse};
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::targets::Target;
-use crate::state::Record;
+use crate::images::pulled_tags;
+use crate::images::tags::as_tag;
+use crate::observe::Observation;
+use crate::observe::images::local_image::{is_here, parse};
+use crate::run::scope::RunScope;
+use crate::run::targets::Target;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::{Action, Builder, Changes, ContainerState, ImageFact, Lifetime};
+use renew_core::state::Record;
 
 /// A tag that has to go to another image.
 pub struct TagMove {

@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::plan::{Desired, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::observe::images::aging::present_image;
-use crate::reconcile::observe::images::local_image::is_here;
-use crate::reconcile::run::scope::RunScope;
-use crate::state::Record;
+use crate::observe::Observation;
+use crate::observe::images::aging::present_image;
+use crate::observe::images::local_image::is_here;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_core::decide::plan::{Desired, ImageFact, KeptImage, KeptUntil, Registry, ServiceKey};
+use renew_core::state::Record;
 
 /// Edits the observation so that the compose services of the `unpulled` references keep their
 /// present images, although the registry has newer ones.

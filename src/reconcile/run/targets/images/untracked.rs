@@ -8,15 +8,15 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::git;
-use crate::problem::Problem;
-use crate::reconcile::observe::Observation;
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
-use crate::stacks::stack::Stacks;
-use crate::stacks::stack::builds::Source;
-use crate::stacks::stack::builds::Sources;
-use crate::text::dockerignore;
+use crate::observe::Observation;
+use crate::run::scope::RunScope;
+use renew_base::problem::Problem;
+use renew_base::text::dockerignore;
+use renew_clients::git;
+use renew_stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
+use renew_stacks::stack::Stacks;
+use renew_stacks::stack::builds::Source;
+use renew_stacks::stack::builds::Sources;
 
 /// The most files that a note names.
 const NAMED_MAX: usize = 8;

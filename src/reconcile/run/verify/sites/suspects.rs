@@ -19,25 +19,25 @@
 use std::collections::BTreeSet;
 
 use super::watched::{OwedBy, Watched};
-use crate::config::Service;
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::proxy_programs::{self, Lookup};
-use crate::decide::sites::Reply;
-use crate::docker::engine::{Container, Inspected, State};
-use crate::problem::Problem;
-use crate::reconcile::observe::listeners::provider_of;
-use crate::reconcile::run::behind::behind;
-use crate::reconcile::run::plan::Plan;
-use crate::reconcile::run::scope::RunScope;
-use crate::reconcile::run::sites::others::{self, OthersInGit};
-use crate::reconcile::sites::changes::changed_since;
-use crate::reconcile::sites::named::{Source, StackSite};
-use crate::reconcile::sites::proxies::Proxies;
-use crate::stacks::model::network::hosts::HostNames;
-use crate::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
-use crate::state::runs::running_change::RunningChange;
-use crate::sys::net::ports::inside::listens;
+use crate::observe::listeners::provider_of;
+use crate::run::behind::behind;
+use crate::run::plan::Plan;
+use crate::run::scope::RunScope;
+use crate::run::sites::others::{self, OthersInGit};
+use crate::sites::changes::changed_since;
+use crate::sites::named::{Source, StackSite};
+use crate::sites::proxies::Proxies;
+use renew_base::problem::Problem;
+use renew_base::sys::net::ports::inside::listens;
+use renew_clients::docker::engine::{Container, Inspected, State};
+use renew_core::config::Service;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::proxy_programs::{self, Lookup};
+use renew_core::decide::sites::Reply;
+use renew_core::state::record::sites::{AnsweredSite, ContainerAddress, SitesBefore};
+use renew_core::state::runs::running_change::RunningChange;
+use renew_stacks::model::network::hosts::HostNames;
 
 /// The facts from which the other suspects beside one change are found.
 pub struct Suspects<'a> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::decide::needs::Keys;
-use crate::decide::plan::ServiceKey;
-use crate::decide::sites::{HTTP_PORT, HTTPS_PORT, Locks, Pace, Reply};
-use crate::problem::{Problem, SITE_CHANGED, SITE_SILENT};
-use crate::reconcile::sites::named::{Source, StackSite};
-use crate::state::record::sites::{AnsweredSite, Login};
-use crate::state::sites::Answer;
-use crate::text::list::join_first;
+use crate::sites::named::{Source, StackSite};
+use renew_base::problem::{Problem, SITE_CHANGED, SITE_SILENT};
+use renew_base::text::list::join_first;
+use renew_core::decide::needs::Keys;
+use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::sites::{HTTP_PORT, HTTPS_PORT, Locks, Pace, Reply};
+use renew_core::state::record::sites::{AnsweredSite, Login};
+use renew_core::state::sites::Answer;
 
 pub struct Watched {
     pub named: StackSite,

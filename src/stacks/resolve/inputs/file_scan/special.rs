@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use super::texts::decode;
 use super::{Authors, FileScan, NamedFiles};
-use crate::problem::{Cause, Problem};
-use crate::sys::disk::fs::{check_regular, read_bounded};
+use renew_base::problem::{Cause, Problem};
+use renew_base::sys::disk::fs::{check_regular, read_bounded};
 
 /// The size limit of a file that compose reads.
 const BYTES_MAX: u64 = 16 << 20;

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::problem::{Problem, Trouble};
-use crate::stacks::model::Model;
-use crate::stacks::stack::Stack;
-use crate::state::Resolved;
-use crate::state::record::pending::InactiveChange;
+use renew_base::problem::{Problem, Trouble};
+use renew_core::state::Resolved;
+use renew_core::state::record::pending::InactiveChange;
+use renew_stacks::model::Model;
+use renew_stacks::stack::Stack;
 
 /// The inactive compose services of a stack: those that its files define, and that are missing from
 /// the model which compose prints for the active profiles.

@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::reconcile::run::scope::RunScope;
-use crate::stacks::model::Model;
-use crate::stacks::source::path_owners::overlaps;
-use crate::stacks::source::unmoved::Unmoved;
-use crate::stacks::stack::Stack;
-use crate::state::Record;
+use crate::run::scope::RunScope;
+use renew_core::state::Record;
+use renew_stacks::model::Model;
+use renew_stacks::source::path_owners::overlaps;
+use renew_stacks::source::unmoved::Unmoved;
+use renew_stacks::stack::Stack;
 
 /// The tracked paths that a stack mounts, and that no container and no other service uses yet.
 pub fn of(

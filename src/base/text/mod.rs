@@ -1,0 +1,12 @@
+//! Text helpers that know nothing of renew.
+
+pub mod dockerignore;
+pub mod dotenv;
+pub mod glob;
+pub mod list;
+pub mod normalize;
+pub mod sanitize;
+pub mod size;
+pub mod suggest;
+pub mod url;
+pub mod yaml;

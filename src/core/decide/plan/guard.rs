@@ -1,0 +1,229 @@
+//! The data guard: refuses changes that could lose data or take part of a stack down, until an
+//! operator accepts them. It adds actions only to carry out an accepted change.
+
+mod danger;
+mod dangers;
+mod removal;
+mod renamed;
+mod unmounted;
+
+pub use danger::{Danger, DangerKind};
+pub use dangers::{changed_topology, dangers, exposing};
+pub use dangers::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
+pub use renamed::stay_as_one;
+
+use super::action::{Action, Reason, Step};
+use super::draft::wanted;
+use super::gist::Gist;
+use super::judge::action_for;
+use super::types::{Desired, Memory, Observed};
+use super::waits::at_rest;
+use crate::decide::next_command::NextCommand;
+
+/// Refuses the actions that cause an unaccepted danger. For an accepted change of a network, either
+/// all compose services on it are recreated or none.
+pub fn guard(
+    mut actions: Vec<Action>,
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) -> Vec<Action> {
+    let (accepted, open): (Vec<Danger>, Vec<Danger>) = dangers(desired, memory, observed)
+        .into_iter()
+        .partition(|danger| memory.accepted.contains(&danger.fingerprint));
+    for network in accepted.iter().filter(|danger| danger.kind == DangerKind::Network) {
+        take_along(&mut actions, network, desired);
+    }
+    for unlike in accepted.iter().filter(|danger| danger.kind == DangerKind::MadeOtherwise) {
+        make_as_declared(&mut actions, unlike);
+    }
+    for action in &mut actions {
+        let caused: Vec<&Danger> =
+            open.iter().filter(|danger| danger.is_caused_by(action)).collect();
+        if !caused.is_empty() {
+            let up_again = started_as_it_was(action, desired, memory, observed);
+            refuse(action, caused[0], &describe(&caused), &resolution(&caused, &desired.service));
+            if let Some(start) = up_again {
+                let detail = format!("{}; refused: {}", start.detail, action.detail);
+                *action = Action { detail, ..start };
+            }
+        }
+    }
+    for network in accepted.iter().filter(|danger| danger.kind == DangerKind::Network) {
+        all_or_none(&mut actions, network, desired, observed);
+    }
+    actions
+}
+
+/// Refuses the actions that cause one of some `dangers` that were found outside the planner, unless
+/// that is accepted.
+pub fn refuse_for(actions: &mut [Action], dangers: &[Danger], desired: &Desired, memory: &Memory) {
+    let open = dangers.iter().filter(|danger| !memory.accepted.contains(&danger.fingerprint));
+    for action in actions {
+        let caused = Vec::from_iter(open.clone().filter(|danger| danger.is_caused_by(action)));
+        if let Some(first) = caused.first() {
+            refuse(action, first, &describe(&caused), &resolution(&caused, &desired.service));
+        }
+    }
+}
+
+/// Checks accepted network changes again after the gate. If one running compose service has to
+/// stay, all stay, and stopped containers are started unchanged.
+pub fn keep_whole(
+    mut actions: Vec<Action>,
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) -> Vec<Action> {
+    if memory.accepted.is_empty() {
+        return actions;
+    }
+    let mut networks = dangers(desired, memory, observed);
+    networks.retain(|danger| {
+        danger.kind == DangerKind::Network && memory.accepted.contains(&danger.fingerprint)
+    });
+    for network in &networks {
+        let wanted = actions.clone();
+        all_or_none(&mut actions, network, desired, observed);
+        for (action, wanted) in actions.iter_mut().zip(&wanted) {
+            if action.reason == Reason::Refused
+                && let Some(start) = started_as_it_was(wanted, desired, memory, observed)
+            {
+                *action = start;
+            }
+        }
+    }
+    actions
+}
+
+/// The action that starts the stopped containers unchanged, in place of a refused recreate.
+fn started_as_it_was(
+    action: &Action,
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) -> Option<Action> {
+    let key = action.key();
+    // A start without its network would end in a new container.
+    if observed.unmounted.iter().any(|data| data.key == key)
+        && observed.containers_of(&key).any(|it| !it.is_up() && !it.lost_networks.is_empty())
+    {
+        return None;
+    }
+    let healed = action_for(&key, at_rest(desired).service(&key)?, memory, observed);
+    (healed.starts_again() && (action.step == Step::Recreate || action.starts_again()))
+        .then_some(healed)
+}
+
+/// Returns true if the plan starts old containers in place of a refused change.
+pub fn withholds(
+    actions: &[Action],
+    desired: &Desired,
+    memory: &Memory,
+    observed: &Observed,
+) -> bool {
+    let mut open = dangers(desired, memory, observed);
+    open.retain(|danger| !memory.accepted.contains(&danger.fingerprint));
+    if open.is_empty() {
+        return false;
+    }
+    wanted(desired, memory, observed).iter().any(|wanted| {
+        let key = wanted.key();
+        // Another directory and other mounts refuse healing too, which the current release does.
+        let is_at_stake = |kind| match kind {
+            DangerKind::ProjectMismatch => wanted.follows(),
+            DangerKind::MountMoved => wanted.step != Step::Start,
+            _ => true,
+        };
+        open.iter().any(|danger| is_at_stake(danger.kind) && danger.is_caused_by(wanted))
+            && actions.iter().any(|action| action.belongs_to(&key) && action.step == Step::Start)
+    })
+}
+
+fn refuse(action: &mut Action, danger: &Danger, why: &str, resolution: &str) {
+    let detail = format!("{why}; {}{resolution}", action.wanted());
+    action.explain(Gist::Obstacle(danger.kind.name().to_owned()), detail);
+    action.cancel(Reason::Refused);
+}
+
+/// Describes the dangers in one line, naming each kind once.
+fn describe(dangers: &[&Danger]) -> String {
+    let mut text = String::new();
+    let mut last = None;
+    for danger in dangers {
+        if !text.is_empty() {
+            text.push_str("; ");
+        }
+        if last != Some(danger.kind.name()) {
+            text.push_str(&format!("{}: ", danger.kind.name()));
+        }
+        last = Some(danger.kind.name());
+        text.push_str(&danger.description);
+    }
+    text
+}
+
+fn resolution(dangers: &[&Danger], service: &str) -> String {
+    let mut ways: Vec<&str> = dangers.iter().map(|danger| danger.way_out.as_str()).collect();
+    ways.dedup();
+    let ways = ways.join("; ");
+    match dangers.iter().any(|danger| danger.kind != DangerKind::NotAllowed) {
+        true => format!("; {ways}, then {}", NextCommand::Accept.command(service)),
+        false => format!("; {ways}"),
+    }
+}
+
+/// Recreates every compose service on a network whose change was accepted, even those without drift.
+fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
+    for action in actions.iter_mut().filter(|action| is_on(action, network, desired)) {
+        if action.starts_again() || (action.reason.is_in_sync() && action.image.running.is_some()) {
+            action.step = Step::Recreate;
+            action.reason = Reason::Config;
+            action.explain(Gist::Other, format!("{} changed", network.topology));
+            action.containers.clear();
+        }
+    }
+}
+
+/// Recreates adopted containers that differ from git, once accepted, even if git did not change.
+fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
+    for action in actions {
+        if action.project == unlike.project
+            && unlike.services.contains(&action.compose_service)
+            && action.reason.is_in_sync()
+        {
+            action.step = Step::Recreate;
+            action.reason = Reason::Config;
+            action.explain(Gist::Other, format!("accepted: {}", unlike.description));
+        }
+    }
+}
+
+/// Refuses the whole change of a network if a running compose service on it cannot be recreated,
+/// because the old network could not be removed. One in maintenance needs that network to start again.
+fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, observed: &Observed) {
+    let staying = actions.iter().find(|action| {
+        is_on(action, network, desired)
+            && action.step == Step::Nothing
+            && (observed.is_up(&action.key())
+                || observed.is_in_maintenance(&action.key())
+                    && !observed.present(&action.key()).is_empty())
+    });
+    let Some(name) = staying.map(|action| action.compose_service.clone()) else { return };
+    for action in actions.iter_mut().filter(|action| network.is_caused_by(action)) {
+        let why = format!(
+            "topology: {} changed, and {name}, which is on it, cannot be recreated now",
+            network.topology
+        );
+        refuse(action, network, &why, "");
+    }
+}
+
+fn is_on(action: &Action, network: &Danger, desired: &Desired) -> bool {
+    let key = action.key();
+    let mut declared = desired.stacks.iter().filter_map(|stack| stack.service(&key));
+    declared.any(|service| service.networks.contains(&network.topology))
+}
+
+#[cfg(test)]
+mod tests;

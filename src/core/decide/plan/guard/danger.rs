@@ -1,0 +1,151 @@
+//! The dangers that the data guard knows. Plain values.
+
+use std::collections::BTreeSet;
+
+use crate::decide::plan::action::{Action, Reason, Step};
+use crate::decide::plan::unmounted::Database;
+
+/// The way out of a change that leaves data behind. Without the pause, the daemon would start a
+/// container again that was stopped for the copy.
+pub(super) const MOVE_DATA: &str = "if the data is needed, move it by hand during a `renew pause`";
+
+/// A change that renew does not make without an operator's consent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Danger {
+    /// The kind of danger.
+    pub kind: DangerKind,
+    /// The compose project it is about.
+    pub project: String,
+    /// The compose services whose change is refused. Empty means all, removals included.
+    pub services: BTreeSet<String>,
+    /// The network or volume, as in `network default`; empty for other kinds.
+    pub topology: String,
+    /// A description of the change.
+    pub description: String,
+    /// Advice for the operator.
+    pub way_out: String,
+    /// Identifies this danger for `renew accept`. Contains no secret.
+    pub fingerprint: String,
+}
+
+/// The kinds of [`Danger`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DangerKind {
+    /// A writable mount would be dropped or point elsewhere.
+    MountMoved,
+    /// The containers of the project belong to another directory.
+    ProjectMismatch,
+    /// Containers would be created under the new name of a project.
+    ProjectRenamed,
+    /// Containers would be removed under the old name of a project.
+    ProjectLeft,
+    /// The declaration of an existing top-level network changed.
+    Network,
+    /// The declaration of an existing top-level volume changed.
+    Volume,
+    /// The containers were created outside renew from a definition that is not in git.
+    MadeOtherwise,
+    /// A compose service requests host privileges that the configuration does not allow. `renew
+    /// accept` cannot override this.
+    NotAllowed,
+    /// A compose service could write the git or the state directory. An acceptance lasts as long as
+    /// the exposure.
+    ExposesRepository,
+    /// A new image keeps its data in another `VOLUME` than the mounted one.
+    VolumeMoved,
+    /// A compose service would first start with a blank mount path or password.
+    UnsetVariable,
+    /// A stack or a compose service would be taken down, and that may be a mistake or lose track of data.
+    Removal,
+    /// The branch has lost commits since data was restored on this host.
+    BranchMovedBack,
+    /// A new container would get ciphertext as a secret.
+    SealedSecret,
+    /// The file of a secret that containers have would turn into ciphertext.
+    SealedInPlace,
+    /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
+    DataInContainer,
+    /// The first build by renew would lack files that the build by hand could see.
+    UntrackedFiles,
+    /// A default that came with an upgrade of renew would change a container that is older. It is no
+    /// refusal of the guard, but `renew accept` lists it like one.
+    LeftByUpgrade,
+}
+
+impl DangerKind {
+    /// The public word.
+    pub fn name(self) -> &'static str {
+        match self {
+            DangerKind::MountMoved | DangerKind::VolumeMoved => "mount_moved",
+            DangerKind::ProjectMismatch => "project_mismatch",
+            DangerKind::ProjectRenamed | DangerKind::ProjectLeft => "project_renamed",
+            DangerKind::Network | DangerKind::Volume => "topology",
+            DangerKind::MadeOtherwise => "made_otherwise",
+            DangerKind::NotAllowed => "not_allowed",
+            DangerKind::ExposesRepository => "exposes_repository",
+            DangerKind::UnsetVariable => "unset_variable",
+            DangerKind::Removal => "removal",
+            DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
+            DangerKind::BranchMovedBack => "branch_moved_back",
+            DangerKind::DataInContainer => Database::REFUSAL,
+            DangerKind::UntrackedFiles => "untracked_files",
+            DangerKind::LeftByUpgrade => "left_by_upgrade",
+        }
+    }
+}
+
+impl Danger {
+    /// The first word of the fingerprint of a written file that git would replace. The exported kinds can gain
+    /// none, so it counts as a moved mount.
+    pub const WRITTEN_FILE: &str = "written_file";
+
+    /// Returns true for such a fingerprint.
+    pub fn names_written_file(fingerprint: &str) -> bool {
+        fingerprint.starts_with(Danger::WRITTEN_FILE)
+    }
+
+    /// The public word.
+    pub fn key(&self) -> &'static str {
+        match Danger::names_written_file(&self.fingerprint) {
+            true => Danger::WRITTEN_FILE,
+            false => self.kind.name(),
+        }
+    }
+
+    /// Its key and description, with the compose service if it is about one.
+    pub fn describe(&self) -> String {
+        let only = self.services.first().filter(|_| self.services.len() == 1);
+        let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
+        format!("{}: {prefix}{}", self.key(), self.description)
+    }
+
+    /// Returns true if `action` would cause this danger.
+    pub fn is_caused_by(&self, action: &Action) -> bool {
+        let named = self.services.is_empty() || self.services.contains(&action.compose_service);
+        let causes = match self.kind {
+            DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
+            DangerKind::MountMoved if action.image.running.is_none() => action.makes(),
+            DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
+            DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            DangerKind::DataInContainer => action.deletes(),
+            DangerKind::UntrackedFiles => action.builds(),
+            DangerKind::BranchMovedBack | DangerKind::LeftByUpgrade => false,
+            // The file must not move, whatever `files_action` makes of that.
+            DangerKind::SealedInPlace => action.step != Step::Remove,
+            // A pull brings another image, which is judged by the plan after it.
+            DangerKind::VolumeMoved => action.makes() && !action.pull,
+            // Otherwise the plan would advise the operator to build it.
+            DangerKind::NotAllowed if action.step == Step::Nothing => {
+                action.reason == Reason::NeedsBuild
+            }
+            DangerKind::NotAllowed
+            | DangerKind::ProjectRenamed
+            | DangerKind::Network
+            | DangerKind::Volume
+            | DangerKind::UnsetVariable
+            | DangerKind::SealedSecret
+            | DangerKind::ExposesRepository => action.makes(),
+        };
+        self.project == action.project && named && causes
+    }
+}

@@ -1,9 +1,0 @@
-//! Decides when things happen: schedules, change windows, wake-ups and the delays before another try.
-
-pub mod backoff;
-pub mod debounce;
-pub(crate) mod restarts;
-pub mod schedule;
-pub mod scheduler;
-pub mod supervisor;
-pub mod window;

@@ -1,6 +1,0 @@
-//! The stream of events, and what its readers have been told already.
-
-pub mod event_log;
-pub mod event_summary;
-pub(crate) mod receivers;
-pub mod reported;
