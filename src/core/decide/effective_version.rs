@@ -16,7 +16,7 @@ mod why;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::needs::Keys;
-use super::plan::{Action, Gist, KeptUntil, Observed, Reason, ServiceKey, Step, Waits};
+use super::plan::{Action, Gist, KeptUntil, Observed, Reason, ServiceKey, Step};
 
 pub use wait_list::{WaitList, Waiter};
 pub use why::{SharedFile, Unusable, Why};
@@ -151,9 +151,8 @@ impl Decision {
 
     /// Returns true if the wait is about the whole service, and so about its inactive profiles too.
     pub fn holds_everything(&self) -> bool {
-        let is_held = |why: &Why| matches!(why, Why::Hold(_) | Why::Order(_));
         self.service_wide_wait.is_some()
-            || self.all_candidates().any(|(_, it)| it.why().is_some_and(is_held))
+            || self.all_candidates().any(|(_, it)| it.why().is_some_and(Why::is_hold))
     }
 
     /// Returns true if a change or an image waits, other than for its age.
@@ -161,17 +160,19 @@ impl Decision {
         !self.deferred.is_empty() || self.deferred_images().next().is_some()
     }
 
-    /// The compose services that are planned from their release, in the planner's terms.
-    pub fn for_planner(&self) -> Waits {
-        let all =
-            self.service_wide_wait.as_ref().and_then(EffectiveVersion::wait).map(Why::for_planner);
-        let mut by_service = BTreeMap::new();
+    /// The waits for which compose services are planned from their release: the prevailing one of
+    /// each, and that of the whole service.
+    pub fn prevailing_waits(&self) -> WaitList {
+        let mut waits = WaitList::default();
+        if let Some(why) = self.service_wide_wait.as_ref().and_then(EffectiveVersion::wait) {
+            waits.add(Waiter::All, why.clone());
+        }
         for (key, candidates) in &self.candidates {
             if let Some(why) = candidates.first().and_then(EffectiveVersion::wait) {
-                by_service.insert(key.clone(), why.for_planner());
+                waits.add(Waiter::ComposeService(key.clone()), why.clone());
             }
         }
-        Waits { all, by_service }
+        waits
     }
 
     fn all_candidates(&self) -> impl Iterator<Item = (&ServiceKey, &EffectiveVersion)> {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 
 use super::effective_version::{Waiter, Why};
-use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey, Wait};
+use super::plan::{Desired, DesiredService, EnvRestart, ImageFact, Registry, ServiceKey};
 use renew_base::maps::IntoMap;
 
 /// The target of one compose service.
@@ -261,9 +261,9 @@ pub fn waits(
     desired: &Desired,
     images: Option<&BTreeMap<String, ImageFact>>,
     now: DateTime<Utc>,
-) -> BTreeMap<ServiceKey, Wait> {
+) -> BTreeMap<ServiceKey, Why> {
     let failures = Failures { failed, desired, images, released: &BTreeMap::new(), now };
-    failures.quarantined().into_iter().map(|(key, (_, why))| (key, why.for_planner())).into_map()
+    failures.quarantined().into_iter().map(|(key, (_, why))| (key, why)).into_map()
 }
 
 #[cfg(test)]

@@ -23,8 +23,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::vetoes::Vetoes;
 use crate::images::UnavailableImages;
+use renew_core::decide::effective_version::{WaitList, Why};
 use renew_core::decide::plan::{
-    Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, Wait, Waits, together,
+    Action, Desired, Observed, Reason, Renamed, ServiceKey, Step, together,
 };
 use renew_core::decide::waves::{Condition, Dependencies, reachable};
 use renew_core::state::Record;
@@ -47,7 +48,7 @@ pub struct Obstacles<'a> {
     pub depends_on: BTreeMap<String, Dependencies>,
     /// The compose services that stay on their current release instead of following git, each with
     /// the reason. The files of those that are rolled back stay behind on purpose.
-    pub waits: Option<&'a Waits>,
+    pub waits: Option<&'a WaitList>,
     /// Each compose service that takes data over from an orphan, with that orphan.
     pub heirs: Vec<(ServiceKey, ServiceKey)>,
 }
@@ -64,8 +65,8 @@ impl Obstacles<'_> {
     /// Returns true if the compose service of the action is rolled back to its current release, or
     /// kept there after a rollback. A change that is merely deferred does not count.
     fn is_restored(&self, action: &Action) -> bool {
-        let wait = self.waits.and_then(|waits| waits.get(&action.key()));
-        wait.is_some_and(Wait::restores)
+        let wait = self.waits.and_then(|waits| waits.of(&action.key()));
+        wait.is_some_and(Why::restores)
     }
 
     /// Returns true if an action has to wait because a file that it mounts is unmoved.
@@ -130,8 +131,8 @@ impl Obstacles<'_> {
             let is_needed = must_complete || replaces_running && !observed.is_running(&dependency);
             // A one-shot whose new version has failed has not completed. It has no action in this
             // plan, so it is not among the `stuck` ones, and is recognised by its wait.
-            let wait = self.waits.and_then(|waits| waits.get(&dependency));
-            let has_failed = matches!(wait, Some(Wait::Quarantine(_) | Wait::Retry(_)))
+            let wait = self.waits.and_then(|waits| waits.of(&dependency));
+            let has_failed = matches!(wait, Some(Why::Quarantine(_) | Why::Retry(_)))
                 && (action.reason == Reason::Image || !self.has_failed_by_tag(&dependency));
             is_needed && stuck.contains(&dependency)
                 || must_complete && replaces_running && has_failed

@@ -33,7 +33,7 @@ use renew_core::config::Mode;
 use renew_core::decide::effective_version::{Decision, Facts, Waiter, Why, decide};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{
-    Action, BACK, Gist, Reason, ServiceKey, Step, Wait, keep_whole, settle, stay_as_one,
+    Action, BACK, Gist, Reason, ServiceKey, Step, keep_whole, settle, stay_as_one,
 };
 use renew_core::decide::snapshots::{DataTies, Method};
 use renew_core::state::Record;
@@ -328,7 +328,7 @@ impl Plan {
     pub fn undoes(&self, action: &Action) -> bool {
         // The compose service is kept on its release because of a failure, and the action is more
         // than a repair of containers that have that version already.
-        self.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
+        self.target.waits().of(&action.key()).is_some_and(Why::is_failure)
             && matches!(action.step, Step::Recreate | Step::Remove)
             && !action.reason.is_repair()
     }

@@ -65,8 +65,7 @@ use renew_core::config::Service;
 use renew_core::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use renew_core::decide::needs::{DECLARED, Graph};
 use renew_core::decide::plan::{
-    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, Waits, plan, refuse_for,
-    ties,
+    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, plan, refuse_for, ties,
 };
 use renew_core::decide::quarantine::Released;
 use renew_core::state::{OrderStage, Record};
@@ -250,7 +249,7 @@ impl Target {
     ) -> Result<Observation, Problem> {
         let RunScope { cx, service, .. } = scope;
         // A wait of the whole service was added after the fallback was chosen.
-        if self.found_waits.of_all().is_some() && self.waits().all.is_none() {
+        if self.found_waits.of_all().is_some() && self.waits().of_all().is_none() {
             self.read_anew(scope, record)?;
         }
         for _ in 0..OBSERVATIONS_MAX {
@@ -401,7 +400,7 @@ impl Target {
         self.waits_in_effect = self.all_waits(scope, record, observation);
         self.decision =
             Decision::before_plan(&self.waits_in_effect, observed.unwrap_or(&Observed::default()));
-        let waits = self.decision.for_planner();
+        let waits = self.decision.prevailing_waits();
         if waits.is_empty() {
             self.fallback = None;
             return Ok(false);
@@ -443,9 +442,8 @@ impl Target {
     }
 
     /// The compose services that the planner has to keep on the release, with their reasons.
-    pub fn waits(&self) -> &Waits {
-        static NONE: Waits = Waits { all: None, by_service: BTreeMap::new() };
-        self.fallback.as_ref().map_or(&NONE, |fallback| &fallback.waits)
+    pub fn waits(&self) -> &WaitList {
+        self.fallback.as_ref().map_or(WaitList::EMPTY, |fallback| &fallback.waits)
     }
 
     /// Returns true if a compose service has nothing to wait for.

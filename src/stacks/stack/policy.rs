@@ -10,7 +10,8 @@ use serde_json::Value;
 use crate::source::worktree::Moving;
 use renew_core::config::value::choice;
 use renew_core::config::{ImageCheck, Service};
-use renew_core::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey, Waits};
+use renew_core::decide::effective_version::WaitList;
+use renew_core::decide::plan::{Changes, Desired, Fetch, Policy, ServiceKey};
 
 /// Returns the planner's policy for a compose service, with its `per_service` settings applied. The
 /// run's permission to change containers is overruled if the compose service has the mode
@@ -88,10 +89,10 @@ fn parse_period(text: &str) -> Option<Duration> {
 /// If `web` waits, the `nginx.conf` that it mounts must stay as it is, or the running container
 /// would see the new version early. A file is checked out all the same if a compose service that
 /// may change mounts it too.
-pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
+pub fn moving(desired: &Desired, waits: &WaitList) -> Moving {
     // Nothing moves if the whole service waits, or if its stack has left git and any part of the
     // removal waits.
-    if waits.all.is_some() || desired.leaving.is_some() && !waits.is_empty() {
+    if waits.of_all().is_some() || desired.leaving.is_some() && !waits.is_empty() {
         return Moving::Nothing;
     }
 
@@ -99,7 +100,7 @@ pub fn moving(desired: &Desired, waits: &Waits) -> Moving {
     for stack in &desired.stacks {
         for (name, service) in &stack.services {
             // The files of renew's own stack move, since a person updates it from the working tree.
-            let stays = waits.by_service.contains_key(&ServiceKey::new(&stack.project, name))
+            let stays = waits.own(&ServiceKey::new(&stack.project, name)).is_some()
                 || service.policy.changes != Changes::Allowed
                     && !desired.own_projects.contains(&stack.project);
             let list = if stays { &mut staying } else { &mut moving };

@@ -18,7 +18,8 @@ use crate::model::variables::plain;
 use crate::model::{NOT_DEFINITION, SECTIONS};
 use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::host_path::is_gone;
-use renew_core::decide::plan::{ServiceKey, Waits};
+use renew_core::decide::effective_version::WaitList;
+use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::waves::Condition;
 use renew_core::state::{ProjectRecord, Record, ServiceRecord};
 
@@ -29,7 +30,7 @@ impl Stacks {
     pub fn with_recorded(
         &self,
         record: &Record,
-        waits: &Waits,
+        waits: &WaitList,
         pinned: &BTreeMap<ServiceKey, String>,
     ) -> Stacks {
         let mut list = self.list.clone();
@@ -47,7 +48,7 @@ impl Stacks {
             for (name, past) in &recorded.services {
                 let key = ServiceKey::new(&project, name);
                 let (Some(remembered), Some(wait)) =
-                    (remembered.services.get(name), waits.get(&key))
+                    (remembered.services.get(name), waits.of(&key))
                 else {
                     continue;
                 };

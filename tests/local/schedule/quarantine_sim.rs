@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
+use renew_core::decide::effective_version::{WaitList, Waiter};
 use renew_core::decide::plan::{
     Action, ContainerFact, ContainerState, Definition, Desired, DesiredService, DesiredStack,
     HealingPlan, ImageFact, Lifetime, Memory, Mounts, Observed, Policy, ProjectMemory, Reason,
-    ServiceKey, ServiceMemory, Step, Waits, is_change, plan, put_off, resting,
+    ServiceKey, ServiceMemory, Step, is_change, plan, put_off, resting,
 };
 use renew_core::decide::quarantine::{AllFailed, QuarantinedTarget, ServiceTarget, waits};
 
@@ -96,16 +97,19 @@ impl Host {
         }
     }
 
-    fn waits(&self) -> Waits {
+    fn waits(&self) -> WaitList {
         let declared = self.desired(|name| self.git.get(name).cloned());
-        let of = waits(&self.failed, &declared, None, DateTime::<Utc>::UNIX_EPOCH);
-        Waits { all: None, by_service: of }
+        let mut list = WaitList::default();
+        for (key, why) in waits(&self.failed, &declared, None, DateTime::<Utc>::UNIX_EPOCH) {
+            list.add(Waiter::ComposeService(key), why);
+        }
+        list
     }
 
-    fn plan(&self) -> (Vec<Action>, Waits) {
+    fn plan(&self) -> (Vec<Action>, WaitList) {
         let waits = self.waits();
         let declared = self.desired(|name| self.git.get(name).cloned());
-        let kept = self.desired(|name| match waits.get(&of(name)) {
+        let kept = self.desired(|name| match waits.of(&of(name)) {
             Some(_) => self.record.get(name).map(|(definition, _)| definition.clone()),
             None => self.git.get(name).cloned(),
         });
@@ -143,7 +147,7 @@ impl Host {
                 return;
             }
             let name = action.compose_service.clone();
-            let restores = waits.get(&action.key()).is_some();
+            let restores = waits.of(&action.key()).is_some();
             let goal = match restores {
                 true => self.record.get(&name).map(|(definition, _)| definition.clone()),
                 false => self.git.get(&name).cloned(),
@@ -252,14 +256,14 @@ fn every_service_converges_to_its_target_or_its_last_release() {
             for name in NAMES {
                 let (definition, runs, id) = host.runs[name].clone();
                 assert!(runs && !is_bad(&definition), "seed {seed}: {name} is {definition}");
-                let meant = match waits.get(&of(name)) {
+                let meant = match waits.of(&of(name)) {
                     Some(_) => host.record[name].0.clone(),
                     None => host.git[name].clone(),
                 };
                 assert_eq!(definition, meant, "seed {seed}: {name}");
                 assert_eq!(host.record[name], (meant, id), "seed {seed}: {name}");
                 let bad = is_bad(&host.git[name]);
-                assert!(!bad || waits.get(&of(name)).is_some(), "seed {seed}: {name}");
+                assert!(!bad || waits.of(&of(name)).is_some(), "seed {seed}: {name}");
             }
             let before = host.runs.clone();
             host.run(u64::MAX);

@@ -151,7 +151,7 @@ fn no_reason_weakens_another() {
             assert_eq!(decision.of(web), decision_on(&[other, one], "web").of(web), "{pair:?}");
             assert_eq!(decision.follows_git(&key("db")), !holds_all, "{pair:?}");
 
-            let planned = decision.for_planner().get(web).map(|wait| wait.restores());
+            let planned = decision.prevailing_waits().of(web).map(Why::restores);
             let is_from_release = expected <= Effect::Stays;
             assert_eq!(
                 planned,

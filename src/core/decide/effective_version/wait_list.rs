@@ -1,6 +1,6 @@
 //! The list of the parts of a target that wait, with their reasons.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use super::why::Why;
@@ -19,52 +19,86 @@ pub enum Waiter {
     File(String),
 }
 
-/// The waits of a run.
-#[derive(Default)]
-pub struct WaitList(BTreeSet<(Waiter, Why)>);
+/// The waits of a run. Each waiter has at least one reason.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WaitList(BTreeMap<Waiter, BTreeSet<Why>>);
 
 impl WaitList {
+    /// The list in which nothing waits.
+    pub const EMPTY: &WaitList = &WaitList(BTreeMap::new());
+
     /// Adds a wait, in place of one of the same kind.
     pub fn add(&mut self, waiter: Waiter, why: Why) {
         self.remove(&waiter, &why);
-        self.0.insert((waiter, why));
+        self.0.entry(waiter).or_default().insert(why);
     }
 
     /// Lets a compose service wait for all that another waits for.
     pub fn pass_on(&mut self, from: &ServiceKey, to: &ServiceKey) {
-        let from = Waiter::ComposeService(from.clone());
-        for (_, why) in self.0.clone().into_iter().filter(|(waiter, _)| *waiter == from) {
+        let reasons = self.0.get(&Waiter::ComposeService(from.clone())).cloned();
+        for why in reasons.into_iter().flatten() {
             self.add(Waiter::ComposeService(to.clone()), why);
         }
     }
 
     /// Removes the wait for this kind of reason.
     pub fn remove(&mut self, waiter: &Waiter, why: &Why) {
-        self.0.retain(|(who, what)| who != waiter || discriminant(what) != discriminant(why));
+        let Some(reasons) = self.0.get_mut(waiter) else { return };
+        reasons.retain(|it| discriminant(it) != discriminant(why));
+        if reasons.is_empty() {
+            self.0.remove(waiter);
+        }
+    }
+
+    /// Returns true if nothing waits.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The reason for which a compose service waits: its own, or else that of all.
+    pub fn of(&self, key: &ServiceKey) -> Option<&Why> {
+        self.own(key).or_else(|| self.of_all())
+    }
+
+    /// The first reason that names this compose service.
+    pub fn own(&self, key: &ServiceKey) -> Option<&Why> {
+        self.0.get(&Waiter::ComposeService(key.clone()))?.first()
     }
 
     /// The reason for which every change waits.
     pub fn of_all(&self) -> Option<&Why> {
-        self.0.iter().find(|(waiter, _)| *waiter == Waiter::All).map(|(_, why)| why)
+        self.0.get(&Waiter::All)?.first()
     }
 
-    /// The same in the planner's terms.
+    /// The compose services that wait for a reason of their own, each with the first.
+    pub fn compose_services(&self) -> impl Iterator<Item = (&ServiceKey, &Why)> {
+        self.0.iter().filter_map(|(waiter, reasons)| match waiter {
+            Waiter::ComposeService(key) => Some((key, reasons.first()?)),
+            Waiter::All | Waiter::ImageOf(_) | Waiter::File(_) => None,
+        })
+    }
+
+    /// Whether the planner may change anything.
     pub fn changes(&self) -> Changes {
         self.of_all().map_or(Changes::Allowed, |why| Changes::Deferred(why.to_string()))
     }
 
     /// Returns a copy with the waits of `other` too.
     pub fn with(&self, other: &WaitList) -> WaitList {
-        WaitList(&self.0 | &other.0)
+        let mut both = self.clone();
+        for (waiter, why) in other.iter() {
+            both.0.entry(waiter.clone()).or_default().insert(why.clone());
+        }
+        both
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &(Waiter, Why)> {
-        self.0.iter()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Waiter, &Why)> {
+        self.0.iter().flat_map(|(waiter, reasons)| reasons.iter().map(move |why| (waiter, why)))
     }
 
     /// The compose services of which only the image waits.
     pub fn images(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.0.iter().filter_map(|(waiter, _)| match waiter {
+        self.iter().filter_map(|(waiter, _)| match waiter {
             Waiter::ImageOf(key) => Some(key),
             Waiter::All | Waiter::ComposeService(_) | Waiter::File(_) => None,
         })
@@ -72,7 +106,7 @@ impl WaitList {
 
     /// The paths that wait.
     pub fn files(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().filter_map(|(waiter, _)| match waiter {
+        self.iter().filter_map(|(waiter, _)| match waiter {
             Waiter::File(path) => Some(path),
             Waiter::All | Waiter::ComposeService(_) | Waiter::ImageOf(_) => None,
         })

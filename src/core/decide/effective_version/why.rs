@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{StopTool, Wait};
+use crate::decide::plan::StopTool;
 
 /// One reason. Of two with the same effect, the user sees the one that is listed first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,19 +93,24 @@ pub enum Unusable {
 impl Why {
     /// Returns true if it began with a failed change.
     pub fn is_failure(&self) -> bool {
-        self.for_planner().follows_failure()
+        matches!(
+            self,
+            Why::Quarantine(_)
+                | Why::Retry(_)
+                | Why::Companion(_)
+                | Why::Restore
+                | Why::FailedFile(_)
+        )
     }
 
-    /// The same in the planner's terms.
-    pub fn for_planner(&self) -> Wait {
-        let wait = match self {
-            Why::Hold(_) | Why::Order(_) => Wait::Hold,
-            Why::Quarantine(_) => Wait::Quarantine,
-            Why::Retry(_) => Wait::Retry,
-            Why::Companion(_) | Why::Restore | Why::FailedFile(_) => Wait::Companion,
-            _ => Wait::Deferred,
-        };
-        wait(self.to_string())
+    /// Returns true if containers are rolled back to the current release, not only kept running.
+    pub fn restores(&self) -> bool {
+        self.is_failure() || self.is_hold()
+    }
+
+    /// Returns true if the whole service is to run an earlier release, as after `renew rollback`.
+    pub fn is_hold(&self) -> bool {
+        matches!(self, Why::Hold(_) | Why::Order(_))
     }
 }
 

@@ -1,112 +1,50 @@
 //! Deferred compose services: they keep their current release and are healed to it. Merges the plan
 //! for the target with the plan for the current release.
 
-use std::collections::BTreeMap;
-
 use super::action::{Action, Reason, Step};
 use super::detail::BACK;
 use super::gist::Gist;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
 use super::policy::FilesAction;
-use super::types::{Desired, Memory, Observed};
+use super::types::{Desired, DesiredService, Memory, Observed};
+use crate::decide::effective_version::{WaitList, Why};
 use crate::decide::next_command::NextCommand;
-
-/// The reason why a compose service does not follow git, with a description for people.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wait {
-    /// It waits until the described time or event. Running containers are left as they are.
-    Deferred(String),
-    /// Its target failed for a cause that may pass.
-    Retry(String),
-    /// Its target failed.
-    Quarantine(String),
-    /// Its target was good, but was rolled back together with a failed one.
-    Companion(String),
-    /// An operator rolled it back to an earlier release.
-    Hold(String),
-}
-
-impl Wait {
-    /// The reason that the plan shows.
-    fn reason(&self) -> Reason {
-        match self {
-            Wait::Deferred(_) | Wait::Retry(_) => Reason::Deferred,
-            Wait::Quarantine(_) | Wait::Companion(_) => Reason::Quarantined,
-            Wait::Hold(_) => Reason::Held,
-        }
-    }
-
-    /// The description for people.
-    pub fn description(&self) -> &str {
-        match self {
-            Wait::Deferred(description)
-            | Wait::Retry(description)
-            | Wait::Quarantine(description)
-            | Wait::Companion(description)
-            | Wait::Hold(description) => description,
-        }
-    }
-
-    /// Returns true if the wait began with a failed change.
-    pub fn follows_failure(&self) -> bool {
-        match self {
-            Wait::Retry(_) | Wait::Quarantine(_) | Wait::Companion(_) => true,
-            Wait::Deferred(_) | Wait::Hold(_) => false,
-        }
-    }
-
-    /// Returns true if containers are rolled back to the current release, not only kept running.
-    pub fn restores(&self) -> bool {
-        !matches!(self, Wait::Deferred(_))
-    }
-}
-
-/// The compose services that do not follow git.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Waits {
-    /// The wait of every compose service that has none of its own.
-    pub all: Option<Wait>,
-    /// The waits of single compose services.
-    pub by_service: BTreeMap<ServiceKey, Wait>,
-}
-
-impl Waits {
-    /// The wait that applies to `key`.
-    pub fn get(&self, key: &ServiceKey) -> Option<&Wait> {
-        self.by_service.get(key).or(self.all.as_ref())
-    }
-
-    /// Returns true if no compose service waits.
-    pub fn is_empty(&self) -> bool {
-        self.all.is_none() && self.by_service.is_empty()
-    }
-}
 
 /// A copy of the current release that ignores all drift, so that its plan only heals.
 pub fn at_rest(current: &Desired) -> Desired {
-    resting(
-        current,
-        &Waits { all: Some(Wait::Deferred(String::new())), by_service: BTreeMap::new() },
-    )
+    let mut resting = current.clone();
+    for service in resting.stacks.iter_mut().flat_map(|stack| stack.services.values_mut()) {
+        rest(service, Drift::Ignored);
+    }
+    resting
 }
 
 /// A copy of the current release in which compose services that wait for a window ignore all drift.
 /// Every waiting compose service ignores a changed env file.
-pub fn resting(current: &Desired, waits: &Waits) -> Desired {
+pub fn resting(current: &Desired, waits: &WaitList) -> Desired {
     let mut resting = current.clone();
     for stack in &mut resting.stacks {
         for (name, service) in &mut stack.services {
-            let Some(wait) = waits.get(&ServiceKey::new(&stack.project, name)) else { continue };
-            let policy = &mut service.policy;
-            policy.files = FilesAction::Recreate;
-            service.env = None;
-            let drifts = wait.restores();
-            (policy.recreate_on.image, policy.recreate_on.config, policy.recreate_on.files) =
-                (drifts, drifts, drifts);
+            let Some(why) = waits.of(&ServiceKey::new(&stack.project, name)) else { continue };
+            rest(service, if why.restores() { Drift::Undone } else { Drift::Ignored });
         }
     }
     resting
+}
+
+/// The treatment of a container that differs from the current release.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Drift {
+    Ignored,
+    Undone,
+}
+
+fn rest(service: &mut DesiredService, drift: Drift) {
+    service.env = None;
+    service.policy.files = FilesAction::Recreate;
+    let (on, recreates) = (&mut service.policy.recreate_on, drift == Drift::Undone);
+    (on.image, on.config, on.files) = (recreates, recreates, recreates);
 }
 
 /// The plan for the current release, see [`resting`].
@@ -124,13 +62,13 @@ pub fn put_off(
     desired: &Desired,
     memory: &Memory,
     observed: &Observed,
-    waits: &Waits,
+    waits: &WaitList,
 ) -> Vec<Action> {
     // Compose services of the current release that git no longer declares come last.
     let planned: Vec<ServiceKey> = actions.iter().map(Action::key).collect();
     for action in healed.actions {
         let key = action.key();
-        if waits.get(&key).is_some() && !planned.contains(&key) {
+        if waits.of(&key).is_some() && !planned.contains(&key) {
             actions.push(action.clone());
         }
     }
@@ -138,15 +76,20 @@ pub fn put_off(
     for action in actions {
         let key = action.key();
         let healing = healed.actions.iter().find(|a| a.belongs_to(&key) && a.step != Step::Nothing);
-        merged.push(match (waits.get(&key), healing) {
-            (Some(Wait::Deferred(until)), _) => {
+        merged.push(match (waits.of(&key), healing) {
+            (Some(why), _) if !why.restores() => {
                 let healing = healing.filter(|healing| !is_change(healing, healed.current, memory));
                 let changes = is_change(&action, desired, memory);
-                await_window(action, changes, healing, until)
+                await_window(action, changes, healing, why)
             }
-            (Some(wait), _) => {
-                let description = with_resolution(wait, &desired.service);
-                roll_back(action, healing, &description, wait.reason(), memory, observed)
+            (Some(why), _) => {
+                let description = with_resolution(why, &desired.service);
+                let reason = match why {
+                    Why::Hold(_) | Why::Order(_) => Reason::Held,
+                    Why::Retry(_) => Reason::Deferred,
+                    _ => Reason::Quarantined,
+                };
+                roll_back(action, healing, &description, reason, memory, observed)
             }
             // It shares something with a compose service that is rolled back.
             (None, Some(healing))
@@ -161,14 +104,14 @@ pub fn put_off(
 }
 
 /// The description of a wait; for a quarantine also the way to lift it.
-fn with_resolution(wait: &Wait, service: &str) -> String {
-    if let Wait::Quarantine(description) = wait {
+fn with_resolution(why: &Why, service: &str) -> String {
+    if let Why::Quarantine(description) = why {
         return format!(
             "{description}; pushing a fix or {} lifts it",
             NextCommand::Retry.command(service)
         );
     }
-    wait.description().to_owned()
+    why.to_string()
 }
 
 /// Defers a change, and heals the current release if it is down.
@@ -176,7 +119,7 @@ fn await_window(
     mut action: Action,
     changes: bool,
     healing: Option<&Action>,
-    until: &str,
+    until: &Why,
 ) -> Action {
     match healing {
         Some(healing) if changes => {

@@ -7,10 +7,10 @@ use chrono::{DateTime, TimeDelta, Utc};
 use super::{
     AllFailed, Difference, Failures, QuarantinedTarget, Released, Rollback, ServiceTarget, waits,
 };
-use crate::decide::effective_version::Waiter;
+use crate::decide::effective_version::{Waiter, Why};
 use crate::decide::plan::{
     Desired, DesiredService, DesiredStack, EnvRestart, ImageFact, Lifetime, Mounts, Policy,
-    Registry, ServiceKey, Wait,
+    Registry, ServiceKey,
 };
 
 struct World {
@@ -189,8 +189,8 @@ fn a_passing_cause_waits_for_its_time_only() {
         let now = now() + TimeDelta::minutes(minutes);
         waits(&world.failed, &world.desired, Some(&world.images), now)
     };
-    assert!(matches!(at(1)[&key("web")], Wait::Retry(_)));
-    assert!(matches!(at(1)[&key("db")], Wait::Companion(_)), "it goes with web");
+    assert!(matches!(at(1)[&key("web")], Why::Retry(_)));
+    assert!(matches!(at(1)[&key("db")], Why::Companion(_)), "it goes with web");
     assert!(at(2).is_empty());
 }
 

@@ -19,7 +19,7 @@ use renew_base::problem::{Cause, Problem, Trouble};
 use renew_clients::lease::{Slot, SlotOutlook, TURN_MAX};
 use renew_core::config::LeaseUrl;
 use renew_core::decide::effective_version::{Waiter, Why};
-use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step, Wait};
+use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
 use renew_core::state::StoredKey::Known;
 use renew_core::state::{History, Record};
 
@@ -155,7 +155,7 @@ fn begins_undo(plan: &Plan, record: &Record, action: &Action) -> bool {
 
 /// Returns true if the compose service of an action stays on the current release after a failure.
 fn has_failed(plan: &Plan, action: &Action) -> bool {
-    plan.target.waits().get(&action.key()).is_some_and(Wait::follows_failure)
+    plan.target.waits().of(&action.key()).is_some_and(Why::is_failure)
 }
 
 /// Plans again with all changes deferred, as outside a deploy window, and refuses the actions that

@@ -10,7 +10,8 @@ use crate::run::scope::RunScope;
 use renew_base::problem::Problem;
 use renew_base::problem::foreign::engine::StatusText;
 use renew_clients::docker::engine::{Container, LogTail, State, has_begun, log_tail};
-use renew_core::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step, Wait};
+use renew_core::decide::effective_version::Why;
+use renew_core::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step};
 use renew_core::state::history::{ContainerEvidence, LINES_MAX, bound};
 
 /// Number of containers whose logs are read at once. Failures that come together share a cause.
@@ -53,7 +54,7 @@ pub fn collect_from_leaving(
         // A compose service has failed if it is replaced for being unhealthy, if its new version
         // waits after a failure, or if one of its containers is failing.
         if action.reason == Reason::Unhealthy
-            || matches!(plan.target.waits().get(&key), Some(Wait::Quarantine(_) | Wait::Retry(_)))
+            || matches!(plan.target.waits().of(&key), Some(Why::Quarantine(_) | Why::Retry(_)))
             || observation.containers_of(&key).any(is_failing)
         {
             failed.push(key);

@@ -263,7 +263,7 @@ fn files_of_followers(target: &Target) -> BTreeSet<String> {
     let mut files = BTreeSet::new();
     for stack in &target.desired.stacks {
         for (name, service) in &stack.services {
-            if !target.waits().by_service.contains_key(&ServiceKey::new(&stack.project, name)) {
+            if target.waits().own(&ServiceKey::new(&stack.project, name)).is_none() {
                 files.extend(service.files.keys().cloned());
             }
         }

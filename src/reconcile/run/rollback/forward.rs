@@ -18,7 +18,7 @@ use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::verify::failure::restarting;
 use renew_base::problem::{Cause, Problem};
-use renew_core::decide::plan::{ServiceKey, Wait};
+use renew_core::decide::plan::ServiceKey;
 use renew_core::events::Event;
 use renew_core::state::{Forward, Quarantine, Record};
 
@@ -36,7 +36,8 @@ pub fn find(
 ) -> Result<GoingForward, Problem> {
     let mut going_forward = GoingForward::new();
     // The usual case: nothing is kept on its old version with a way forward.
-    if !plan.target.waits().by_service.keys().any(|key| entry_of(plan, record, key).is_some()) {
+    if !plan.target.waits().compose_services().any(|(key, _)| entry_of(plan, record, key).is_some())
+    {
         return Ok(going_forward);
     }
     let mut failed = applied.failed();
@@ -81,7 +82,7 @@ pub fn find(
 /// Returns the quarantine entry that keeps a compose service on its old version, if the entry
 /// allows going forward again.
 fn entry_of<'r>(plan: &Plan, record: &'r Record, key: &ServiceKey) -> Option<&'r Quarantine> {
-    plan.target.waits().get(key).filter(|wait| Wait::follows_failure(wait))?;
+    plan.target.waits().of(key).filter(|why| why.is_failure())?;
     record.last_quarantine(key).filter(|entry| entry.forward == Some(Forward::Possible))
 }
 

@@ -15,9 +15,10 @@ use crate::observe::images::local_image::fixed_name;
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::reference::Reference;
+use renew_core::decide::effective_version::{WaitList, Why};
 use renew_core::decide::plan::{
     Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
-    Observed, ServiceKey, Step, Wait, Waits, dangers, plan, put_off, resting,
+    Observed, ServiceKey, Step, dangers, plan, put_off, resting,
 };
 use renew_core::state::{Record, is_network};
 use renew_stacks::model::storage::data::is_anonymous;
@@ -35,7 +36,7 @@ pub struct Fallback {
     /// `stacks`, reduced to what the planner compares.
     pub desired: Desired,
     /// The compose services that wait, with their reasons.
-    pub waits: Waits,
+    pub waits: WaitList,
     /// The images that the planner knows by their ids. `stacks` keeps the references, since the
     /// apply step may move those tags back, and containers are then made as compose by hand would
     /// make them.
@@ -48,13 +49,13 @@ pub struct Fallback {
 pub(super) fn pin_images(
     clients: &Clients<'_>,
     record: &Record,
-    waits: &Waits,
+    waits: &WaitList,
     images: Option<&BTreeMap<String, ImageFact>>,
     pinned_images: &mut Pinned,
 ) -> Result<(), Problem> {
-    pinned_images.retain(|key, _| waits.get(key).is_some());
+    pinned_images.retain(|key, _| waits.of(key).is_some());
     for (key, recorded) in record.services().filter(|(_, recorded)| !recorded.image_id.is_empty()) {
-        let can_be_judged = waits.get(&key).is_some_and(|wait| wait.restores() || images.is_some());
+        let can_be_judged = waits.of(&key).is_some_and(|why| why.restores() || images.is_some());
         if !can_be_judged || pinned_images.contains_key(&key) {
             continue;
         }
@@ -81,7 +82,7 @@ impl Fallback {
         for stack in &mut self.desired.stacks {
             for (name, declared) in &mut stack.services {
                 let key = ServiceKey::new(&stack.project, name);
-                if self.waits.get(&key).is_some() && record.service(&key).is_some() {
+                if self.waits.of(&key).is_some() && record.service(&key).is_some() {
                     // `Operator` means that renew does not build the image.
                     declared.policy.builder = Builder::Operator;
                 }
@@ -130,7 +131,7 @@ impl Fallback {
         }
         let healing_observed =
             self.mark_foreign(&observation.observed, &observation.record, &mut healing_desired);
-        if self.waits.by_service.values().any(Wait::restores) {
+        if self.waits.compose_services().any(|(_, why)| why.restores()) {
             // Accept the refusals (dangers) for moved mounts and volumes. Data that the failed
             // version wrote elsewhere stays there, so going back loses nothing.
             let found = dangers(&healing_desired, &healing_memory, &healing_observed).into_iter();
@@ -143,7 +144,7 @@ impl Fallback {
         // The first start of a compose service that waits would be no healing.
         healed.retain(|action| {
             let key = action.key();
-            observation.record.service(&key).is_some() || !self.waits.by_service.contains_key(&key)
+            observation.record.service(&key).is_some() || self.waits.own(&key).is_none()
         });
         healed.retain(|action| !repeats_failed_one_shot(action, &observation.record));
         // Merge the plans with the planner's function of the same name. It has to tell changes from
@@ -153,8 +154,8 @@ impl Fallback {
         let mut actions =
             put_off(actions, &healed, git_desired, git_memory, &observation.observed, &self.waits);
         for action in &mut actions {
-            if let Some(wait) = self.waits.get(&action.key()).filter(|wait| wait.restores()) {
-                keep_former_orphan(action, wait, observation);
+            if let Some(why) = self.waits.of(&action.key()).filter(|why| why.restores()) {
+                keep_former_orphan(action, why, observation);
             }
         }
         actions
@@ -173,7 +174,7 @@ impl Fallback {
         desired: &mut Desired,
     ) -> Observed {
         let mut observed = observed.clone();
-        for key in self.waits.by_service.iter().filter(|(_, w)| w.restores()).map(|(k, _)| k) {
+        for (key, _) in self.waits.compose_services().filter(|(_, why)| why.restores()) {
             let recorded = record.service(key);
             let mut runs_recorded_image = true;
             for container in observed.containers.iter_mut().filter(|c| c.belongs_to(key)) {
@@ -217,15 +218,15 @@ impl Fallback {
 /// - It makes way for an orphan (`makes_way`). A commit replaced `db` by `db2`, and an operator
 ///   goes back with `renew rollback`, which starts `db` again. `db2` has to stop, as it may hold
 ///   the port of `db`, but its volume has the data written since.
-fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observation) {
+fn keep_former_orphan(action: &mut Action, why: &Why, observation: &Observation) {
     let (key, record) = (action.key(), &observation.record);
     let containers = Vec::from_iter(observation.containers_of(&key));
     let mut mounts = containers.iter().flat_map(|container| &container.mounts);
     // renew notes a `stage` for each container that it stops as an orphan instead of removing it.
     let is_stopped_orphan = |container| observation.stopped_orphans.stage(container).is_some();
-    // `Hold` is the wait after `renew rollback`. Any stopped orphan of the same project counts;
+    // A hold is the wait after `renew rollback`. Any stopped orphan of the same project counts;
     // whether the rollback really starts that one is not checked.
-    let makes_way = matches!(wait, Wait::Hold(_))
+    let makes_way = why.is_hold()
         && observation
             .containers
             .iter()
@@ -245,7 +246,7 @@ fn keep_former_orphan(action: &mut Action, wait: &Wait, observation: &Observatio
     } else {
         action.step = Step::Remove;
         action.containers = containers.iter().map(|container| container.id.0.clone()).collect();
-        let detail = format!("{}; it is kept for its anonymous volume", wait.description());
+        let detail = format!("{why}; it is kept for its anonymous volume");
         action.explain(Gist::OnlyStops, detail);
     }
 }

@@ -18,7 +18,7 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::text::sanitize::short_id;
 use renew_core::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use renew_core::decide::next_command::NextCommand;
-use renew_core::decide::plan::{Desired, ImageFact, ServiceKey, Wait};
+use renew_core::decide::plan::{Desired, ImageFact, ServiceKey};
 use renew_core::decide::quarantine::{
     self, Difference, Failures, Released, Rollback, ServiceTarget,
 };
@@ -167,7 +167,7 @@ pub fn of_failed(
     stacks: &Stacks,
     desired: &Desired,
     images: Option<&BTreeMap<String, ImageFact>>,
-) -> BTreeMap<ServiceKey, Wait> {
+) -> BTreeMap<ServiceKey, Why> {
     let failed = failed_targets(scope, record, stacks);
     // At the earliest possible time, no retry is due yet.
     quarantine::waits(&failed, desired, images, DateTime::<Utc>::MIN_UTC)

@@ -3,9 +3,10 @@
 
 use super::super::{
     Action, Changes, Heal, HealingPlan, Join, Joined, Mount, MountSource, Parent, Shared, Tie,
-    Wait, Waits, at_rest, put_off,
+    at_rest, put_off,
 };
 use super::{ContainerState, World, container, decide, plan, service, world};
+use crate::decide::effective_version::{WaitList, Waiter, Why};
 
 fn family(w: &mut World) {
     let tie = Tie { shared: Shared::Network, parent: Parent::Service("s".into()) };
@@ -122,6 +123,8 @@ fn outside_a_window_a_repair_goes_on_and_a_change_waits() {
 }
 
 /// All wait for a window that opens at noon.
-fn noon() -> Waits {
-    Waits { all: Some(Wait::Deferred("noon".into())), ..Waits::default() }
+fn noon() -> WaitList {
+    let mut waits = WaitList::default();
+    waits.add(Waiter::All, Why::Window("noon".into()));
+    waits
 }

@@ -1,12 +1,13 @@
 //! Table tests of what the operator allows.
 
 use super::super::{
-    Action, Changes, FilesAction, Heal, HealingPlan, Reason, Step, Wait, Waits, at_rest, put_off,
+    Action, Changes, FilesAction, Heal, HealingPlan, Reason, Step, at_rest, put_off,
 };
 use super::{
     BTreeMap, ContainerState, ImageFact, Lifetime, Orphans, Registry, World, container, decide,
     plan, world,
 };
+use crate::decide::effective_version::{WaitList, Waiter, Why};
 
 use ContainerState::{Exited, Paused, Running, Stopped};
 
@@ -242,7 +243,8 @@ fn outside(change: impl FnOnce(&mut World)) -> Vec<Action> {
     let (memory, observed) = (&world.memory, &world.observed);
     let healed = plan(&at_rest(&effective), memory, observed);
     let actions = plan(&world.desired, memory, observed);
-    let noon = Waits { all: Some(Wait::Deferred("noon".into())), ..Waits::default() };
+    let mut noon = WaitList::default();
+    noon.add(Waiter::All, Why::Window("noon".into()));
     put_off(
         actions,
         &HealingPlan { actions: &healed, current: &effective },
