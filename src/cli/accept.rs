@@ -88,7 +88,7 @@ struct DangerPart {
 impl From<&Danger> for DangerPart {
     fn from(danger: &Danger) -> DangerPart {
         let (project, message) = (danger.project.clone(), hide(&danger.describe()));
-        DangerPart { reason: danger.key(), project, message }
+        DangerPart { reason: danger.kind.name(), project, message }
     }
 }
 

@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use super::incident::Incident;
 use crate::decide::answers::{AgainstGit, Health, WaitsFor};
 use crate::decide::next_command::start_advice;
-use crate::decide::plan::{Danger, ServiceKey};
+use crate::decide::plan::{DangerKind, ServiceKey};
 use crate::state::StoredKey::{self, Known};
 use crate::state::record::stops::Stop;
 use crate::state::repository::head::Head;
@@ -434,7 +434,9 @@ fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) ->
             return Position::Failed(message.clone(), Prospect::Retried);
         }
         Position::Failed(_, Prospect::Blocked) => {
-            record.accepted.difference(&compared.accepted).any(|it| Danger::names_written_file(it))
+            // A consent is stored as a fingerprint, which begins with the word of its kind.
+            let mut new = record.accepted.difference(&compared.accepted);
+            new.any(|fingerprint| fingerprint.starts_with(DangerKind::WrittenFile.name()))
         }
         _ => false,
     };

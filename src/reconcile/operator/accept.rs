@@ -124,10 +124,9 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     // exceptions. The first two are a project that belongs to another directory, and a written
     // file.
     let applies = |danger: &Danger| match danger.kind {
-        DangerKind::ProjectMismatch => true,
+        DangerKind::ProjectMismatch | DangerKind::WrittenFile => true,
         // Only a container that is to be deleted has been searched.
         DangerKind::DataInContainer => true,
-        _ if Danger::names_written_file(&danger.fingerprint) => true,
         // A mount that exposes the repository can be accepted before any change is refused for it.
         DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
         _ => {

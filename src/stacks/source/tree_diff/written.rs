@@ -27,7 +27,7 @@ use renew_clients::git::worktree::written::{Released, ReleasedId};
 use renew_clients::git::{self, Blob, Commit, Move, Written};
 use renew_core::config::Service;
 use renew_core::config::default_files::ENV;
-use renew_core::decide::plan::Danger;
+use renew_core::decide::plan::DangerKind;
 use renew_core::state::repository::written_files::WrittenFiles;
 use renew_core::state::repository::{formerly_tracked_files, written_files};
 use renew_core::state::{Resolved, ServiceRecord};
@@ -417,5 +417,5 @@ fn fingerprint(change: &Move) -> String {
 }
 
 fn fingerprint_prefix(path: &str) -> String {
-    format!("{} {path} -> ", Danger::WRITTEN_FILE)
+    format!("{} {path} -> ", DangerKind::WrittenFile.name())
 }

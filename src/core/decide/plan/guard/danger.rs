@@ -33,6 +33,8 @@ pub struct Danger {
 pub enum DangerKind {
     /// A writable mount would be dropped or point elsewhere.
     MountMoved,
+    /// Git would replace a tracked file that was written on this host.
+    WrittenFile,
     /// The containers of the project belong to another directory.
     ProjectMismatch,
     /// Containers would be created under the new name of a project.
@@ -77,6 +79,7 @@ impl DangerKind {
     pub fn name(self) -> &'static str {
         match self {
             DangerKind::MountMoved | DangerKind::VolumeMoved => "mount_moved",
+            DangerKind::WrittenFile => "written_file",
             DangerKind::ProjectMismatch => "project_mismatch",
             DangerKind::ProjectRenamed | DangerKind::ProjectLeft => "project_renamed",
             DangerKind::Network | DangerKind::Volume => "topology",
@@ -95,28 +98,11 @@ impl DangerKind {
 }
 
 impl Danger {
-    /// The first word of the fingerprint of a written file that git would replace. The exported kinds can gain
-    /// none, so it counts as a moved mount.
-    pub const WRITTEN_FILE: &str = "written_file";
-
-    /// Returns true for such a fingerprint.
-    pub fn names_written_file(fingerprint: &str) -> bool {
-        fingerprint.starts_with(Danger::WRITTEN_FILE)
-    }
-
-    /// The public word.
-    pub fn key(&self) -> &'static str {
-        match Danger::names_written_file(&self.fingerprint) {
-            true => Danger::WRITTEN_FILE,
-            false => self.kind.name(),
-        }
-    }
-
     /// Its key and description, with the compose service if it is about one.
     pub fn describe(&self) -> String {
         let only = self.services.first().filter(|_| self.services.len() == 1);
         let prefix = only.map(|name| format!("{name}: ")).unwrap_or_default();
-        format!("{}: {prefix}{}", self.key(), self.description)
+        format!("{}: {prefix}{}", self.kind.name(), self.description)
     }
 
     /// Returns true if `action` would cause this danger.
@@ -124,8 +110,12 @@ impl Danger {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);
         let causes = match self.kind {
             DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
-            DangerKind::MountMoved if action.image.running.is_none() => action.makes(),
-            DangerKind::MountMoved | DangerKind::MadeOtherwise => action.step == Step::Recreate,
+            DangerKind::MountMoved | DangerKind::WrittenFile if action.image.running.is_none() => {
+                action.makes()
+            }
+            DangerKind::MountMoved | DangerKind::WrittenFile | DangerKind::MadeOtherwise => {
+                action.step == Step::Recreate
+            }
             DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             DangerKind::DataInContainer => action.deletes(),
             DangerKind::UntrackedFiles => action.builds(),

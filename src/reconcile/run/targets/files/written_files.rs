@@ -43,7 +43,7 @@ fn danger_of(
     let users = users_of(target, &path);
     let offer = git_wins::offer(&target.stacks, scope.top(), &path);
     Danger {
-        kind: DangerKind::MountMoved,
+        kind: DangerKind::WrittenFile,
         project: users.first().map(|key| key.project.clone()).unwrap_or_default(),
         services: users.into_iter().map(|key| key.service).collect(),
         topology: String::new(),
