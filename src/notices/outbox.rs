@@ -244,7 +244,7 @@ impl Outbox {
     fn take_turn(&self, index: usize, state: &StateDir) -> Option<Lock> {
         state.check().ok()?;
         let path = state.root().join("locks").join(format!("notify@{index}"));
-        Lock::take(&path, Files::OWN, TURN_TIMEOUT, (self.clock.as_ref(), &self.exec.cancel)).ok()
+        Lock::take(&path, Files::OWN, TURN_TIMEOUT, self.clock.as_ref(), &self.exec.cancel).ok()
     }
 
     /// Takes the next job, or removes the empty queue.

@@ -129,7 +129,7 @@ fn lock_for_rollback(
     let release_id = announce_rollback(config, service, release_id, clock.now());
     let locked = match wanted_rollback::is_posted(&state, service, clock.now()) {
         true => state
-            .lock_within(service, wanted_rollback::LIFETIME, (&clock, &Cancel::default()))
+            .lock_within(service, wanted_rollback::LIFETIME, &clock, &Cancel::default())
             .map(|lock| (state.clone(), lock)),
         false => lock_service(config, service),
     };

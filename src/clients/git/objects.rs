@@ -183,7 +183,8 @@ impl Git<'_> {
     /// When git cannot compare them.
     pub fn differ_in(
         &self,
-        (first, second): (&str, &str),
+        first: &str,
+        second: &str,
         paths: &BTreeSet<String>,
     ) -> Result<bool, Problem> {
         let mut args = vec!["--literal-pathspecs", "diff-tree", "-r", "--name-only", first, second];

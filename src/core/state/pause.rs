@@ -140,10 +140,10 @@ fn remove_if(
 }
 
 fn lock(state: &StateDir, clock: &dyn Clock) -> Result<Lock, Problem> {
-    let waits = (clock, &Cancel::default());
-    Lock::take(&state.root().join("locks").join(LOCK), Files::OWN, PATIENCE, waits).map_err(
-        |error| Problem::setup(Cause::Lock, error.to_string(), "check the state directory"),
-    )
+    let path = state.root().join("locks").join(LOCK);
+    Lock::take(&path, Files::OWN, PATIENCE, clock, &Cancel::default()).map_err(|error| {
+        Problem::setup(Cause::Lock, error.to_string(), "check the state directory")
+    })
 }
 
 #[cfg(test)]

@@ -158,7 +158,7 @@ impl HostKeys {
             .and_then(|()| temp::sweep_dead(Files::OWN, &self.dir))
             .map_err(|cause| self.unusable("", cause))?;
         let (clock, cancel) = (SystemClock::default(), Cancel::default());
-        Lock::take(&self.dir.join("lock"), Files::OWN, LOCK_TIMEOUT, (&clock, &cancel))
+        Lock::take(&self.dir.join("lock"), Files::OWN, LOCK_TIMEOUT, &clock, &cancel)
             .map_err(|cause| self.unusable("lock", cause))
     }
 

@@ -112,7 +112,7 @@ impl RunSetting<'_> {
             if service.result != Some(Outcome::Skipped)
                 || self
                     .state
-                    .lock_within(&name, BUSY_PATIENCE, (self.clock, self.stop.cancel()))
+                    .lock_within(&name, BUSY_PATIENCE, self.clock, self.stop.cancel())
                     .is_err()
             {
                 return;

@@ -253,8 +253,8 @@ fn check_service(config: &Config, service: &str) -> Result<(), ServerResponse> {
 }
 
 fn wait_until_idle(host: &PushHost, service: &str) -> Result<(), ServerResponse> {
-    let waits = (&host.clock as &dyn Clock, host.stop.cancel());
-    host.state().lock_within(service, ORDER_PATIENCE, waits).map(drop).map_err(refuse)
+    let (clock, cancel) = (&host.clock, host.stop.cancel());
+    host.state().lock_within(service, ORDER_PATIENCE, clock, cancel).map(drop).map_err(refuse)
 }
 
 fn new_run(

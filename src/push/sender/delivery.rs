@@ -241,7 +241,7 @@ impl HostDelivery<'_> {
         self.pack_bytes = Some(pack.length);
         let label = format!("{}: {}", self.host.name, short(&pack.headers.commit));
         let mut body = Upload { file: &mut pack.file, label, length: pack.length, sent: 0 };
-        link.post(path, &(pack.headers.lines() + headers), (pack.length, &mut body))
+        link.post(path, &(pack.headers.lines() + headers), pack.length, &mut body)
     }
 
     fn ask(&self) -> Result<HostAnswer, Problem> {

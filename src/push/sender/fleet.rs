@@ -199,7 +199,7 @@ impl FleetDir {
     fn lock(&self) -> Result<Lock, Problem> {
         Files::OWN.create_private_dirs(&self.0).map_err(|cause| unusable(&self.0, cause))?;
         let (clock, cancel) = (SystemClock::default(), Cancel::default());
-        Lock::take(&self.0.join("lock"), Files::OWN, LOCK_TIMEOUT, (&clock, &cancel))
+        Lock::take(&self.0.join("lock"), Files::OWN, LOCK_TIMEOUT, &clock, &cancel)
             .map_err(|cause| unusable(&self.0, cause))
     }
 }

@@ -197,7 +197,8 @@ impl HostLink {
         &mut self,
         path: &str,
         headers: &str,
-        (length, body): (u64, &mut dyn Read),
+        length: u64,
+        body: &mut dyn Read,
     ) -> Result<HostAnswer, Problem> {
         let headers = format!("{headers}Content-Length: {length}\r\nExpect: 100-continue\r\n");
         let first = self.send_head("POST", path, &headers)?;
@@ -218,7 +219,7 @@ impl HostLink {
         body: &impl Serialize,
     ) -> Result<HostAnswer, Problem> {
         let body = serde_json::to_vec(body).unwrap_or_default();
-        self.post(path, headers, (body.len() as u64, &mut body.as_slice()))
+        self.post(path, headers, body.len() as u64, &mut body.as_slice())
     }
 
     fn send_head(

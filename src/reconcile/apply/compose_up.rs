@@ -99,8 +99,8 @@ pub(super) fn up(
 ) -> Result<String, Problem> {
     let running_file = work.apply.state.running(work.apply.service.name.as_str());
     let deadline = work.apply.service.timeouts.up + work.stack.model().longest_stop(names);
-    let waits = (work.apply.clients.clock, &work.apply.clients.cancel);
-    let _lock = match work.apply.state.lock_project(work.stack.project(), deadline, waits) {
+    let (clock, cancel) = (work.apply.clients.clock, &work.apply.clients.cancel);
+    let _lock = match work.apply.state.lock_project(work.stack.project(), deadline, clock, cancel) {
         // Containers must be healed even if the state directory cannot be written.
         Err(problem) if problem.cause == Cause::Lock => {
             log::warn!("{problem}");

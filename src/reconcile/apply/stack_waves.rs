@@ -107,7 +107,7 @@ fn claim(work: &StackWork<'_>, action: &Action) -> bool {
 fn await_project(work: &StackWork<'_>, wait: &mut LockWait) -> Resumable<()> {
     let Apply { clients, service, state, .. } = work.apply;
     let (clock, cancel) = (clients.clock, &clients.cancel);
-    match state.lock_project(work.stack.project(), Duration::ZERO, (clock, cancel)) {
+    match state.lock_project(work.stack.project(), Duration::ZERO, clock, cancel) {
         Err(busy) if busy.cause == Cause::ProjectBusy => {
             wait.retry(service.timeouts.up, clock, cancel)
         }

@@ -204,7 +204,7 @@ pub(super) fn pools(definition: &Value) -> Vec<AddressPool> {
             .map(|key| block[key].as_str().map(plain).unwrap_or_default());
         let auxiliary = block["aux_addresses"].as_object().into_iter().flatten();
         let auxiliary = auxiliary.filter_map(|(_, address)| address.as_str());
-        pools.push(AddressPool::declared((&subnet, &range, &gateway), auxiliary, is_bridge));
+        pools.push(AddressPool::declared(&subnet, &range, &gateway, auxiliary, is_bridge));
     }
     pools
 }

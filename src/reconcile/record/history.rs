@@ -384,7 +384,7 @@ fn entry(
 fn has_changed_files(cx: &Context<'_>, baseline: &Baseline) -> bool {
     let (from, to) = (baseline.from.as_str(), baseline.commit.as_str());
     // If git fails, the commit is the most likely cause.
-    from.is_empty() || from != to && cx.git.differ_in((from, to), &baseline.used).unwrap_or(true)
+    from.is_empty() || from != to && cx.git.differ_in(from, to, &baseline.used).unwrap_or(true)
 }
 
 /// Returns the last commit since the previous release that changed the files of the service, unless

@@ -192,7 +192,7 @@ fn recipe_at(
     // Compose is not asked if the sources are those of the target, or if commits must be signed and
     // this one would be refused.
     if commit.tree == cx.target.tree
-        || !cx.git.differ_in((&commit.id, &cx.target.id), &paths)?
+        || !cx.git.differ_in(&commit.id, &cx.target.id, &paths)?
         || !cx.trusts_tree() && may_deploy(cx.config, cx.git, commit, None).is_err()
     {
         return Ok(None);

@@ -109,5 +109,5 @@ fn is_touched(service: &Service, resolver: &Resolver<'_>, earlier: &str) -> bool
     }
     // The empty path stands for the whole commit.
     paths.contains("")
-        || resolver.git.differ_in((earlier, &resolver.revision.commit.id), &paths).unwrap_or(true)
+        || resolver.git.differ_in(earlier, &resolver.revision.commit.id, &paths).unwrap_or(true)
 }

@@ -87,7 +87,7 @@ fn clone_alone(
     let repo = &config.repo;
     // The holder of the lock may need one deadline for the clone, and one for the checkout.
     let patience = deadline.saturating_mul(2);
-    let _lock = CloneLock::take(&repo.dir, patience, (clients.clock, &clients.cancel))?;
+    let _lock = CloneLock::take(&repo.dir, patience, clients.clock, &clients.cancel)?;
     // Look again: whoever held the lock before may have made the clone.
     if open(clients, config, deadline).is_err_and(|problem| is_missing(&problem)) {
         log::info!("cloning {} into {}", redact(url), repo.dir.display());

@@ -214,7 +214,7 @@ impl Repository<'_> {
 
     fn take(&self, patience: Duration) -> Result<Lock, LockError> {
         self.with_lock_file(|path, files| {
-            Lock::take(path, files, patience, (self.clock, self.cancel))
+            Lock::take(path, files, patience, self.clock, self.cancel)
         })
     }
 

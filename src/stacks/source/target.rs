@@ -149,8 +149,7 @@ pub fn fetch_and_choose(
     // list of paths lacks a submodule that could not be fetched.
     let is_whole = choice.listing.as_ref().is_none_or(|listing| listing.is_whole());
     let is_valid = is_whole && (choice.refused.is_none() || choice.target != *wanted);
-    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, (id, tree))
-    {
+    if is_valid && let Err(problem) = commits::save_head(state, lock, &position.head.id, id, tree) {
         log::debug!("{problem}");
     }
     Ok((choice, fetched))

@@ -74,9 +74,9 @@ impl Lock {
         path: &Path,
         files: Files,
         patience: Duration,
-        waits: (&dyn Clock, &Cancel),
+        clock: &dyn Clock,
+        cancel: &Cancel,
     ) -> Result<Lock, LockError> {
-        let (clock, cancel) = waits;
         let (start, caller) = (clock.monotonic(), thread::current());
         let doorbell = Doorbell::new(move || caller.unpark());
         loop {

@@ -324,8 +324,14 @@ impl From<Network> for types::NetworkInspected {
         let containers = raw.containers.into_iter();
         let pool = |pool: &wire::Pool| {
             let auxiliary = pool.auxiliary_addresses.values().map(String::as_str);
-            let declared = (&*pool.subnet, &*pool.ip_range, &*pool.gateway);
-            types::AddressPool::declared(declared, auxiliary, raw.driver == "bridge")
+            let wire::Pool { subnet, ip_range, gateway, .. } = pool;
+            types::AddressPool::declared(
+                subnet,
+                ip_range,
+                gateway,
+                auxiliary,
+                raw.driver == "bridge",
+            )
         };
         types::NetworkInspected {
             id: raw.id,

@@ -55,14 +55,15 @@ impl CloneLock {
     pub fn take(
         dir: &Path,
         patience: Duration,
-        (clock, cancel): (&dyn Clock, &Cancel),
+        clock: &dyn Clock,
+        cancel: &Cancel,
     ) -> Result<CloneLock, Problem> {
         let exists = dir.exists();
         let identity = if exists { owner_of(dir)?.0 } else { None };
         check_tree_path(dir, identity)?;
         let files = Files::of(identity);
         let staging = staging_dir(dir, exists, files).map_err(|cause| cannot_make(dir, &cause))?;
-        match Lock::take(&staging.path().with_file_name("lock"), files, patience, (clock, cancel)) {
+        match Lock::take(&staging.path().with_file_name("lock"), files, patience, clock, cancel) {
             Ok(lock) => Ok(CloneLock { lock, files, _staging: staging }),
             Err(LockError::Busy(_)) if cancel.is_set() => Err(Problem::interrupted()),
             Err(LockError::Busy(holder)) => Err(Problem::setup(
@@ -169,9 +170,15 @@ fn into_existing_folder(
     }
     let made = run_clone(git, source, validate)?;
     // Other runs see the repository from the rename on, and must wait for its files.
-    let waits = (&SystemClock::default() as &dyn Clock, &Cancel::default());
-    let _lock = Lock::take(&made.join(".git").join(LOCK_FILE), git.files(), Duration::ZERO, waits)
-        .map_err(|error| cannot_make(dir, &io::Error::other(error.to_string())))?;
+    let (clock, cancel) = (SystemClock::default(), Cancel::default());
+    let _lock = Lock::take(
+        &made.join(".git").join(LOCK_FILE),
+        git.files(),
+        Duration::ZERO,
+        &clock,
+        &cancel,
+    )
+    .map_err(|error| cannot_make(dir, &io::Error::other(error.to_string())))?;
     rename_durably(git.files(), &made.join(".git"), &dir.join(".git"))
         .map_err(|cause| cannot_make(dir, &cause))?;
     let git = git.relocated(dir);

@@ -47,7 +47,7 @@ pub struct LogLimits {
 pub fn lock(state: &StateDir) -> Result<Lock, Problem> {
     state.check()?;
     let path = state.root().join("events.lock");
-    Lock::take(&path, Files::OWN, LOCK_TIMEOUT, (&SystemClock::default(), &Cancel::default()))
+    Lock::take(&path, Files::OWN, LOCK_TIMEOUT, &SystemClock::default(), &Cancel::default())
         .map_err(|error| {
             Problem::setup(Cause::Lock, error.to_string(), "check the state directory")
         })

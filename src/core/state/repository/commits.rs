@@ -44,7 +44,8 @@ pub fn save_head(
     state: &StateDir,
     _repository: &Lock,
     first_head: &str,
-    (commit, tree): (&str, &str),
+    commit: &str,
+    tree: &str,
 ) -> Result<(), Problem> {
     let path = state.root().join(FIRST_HEAD);
     if !path.exists() {

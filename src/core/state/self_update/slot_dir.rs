@@ -170,7 +170,7 @@ impl SlotDir {
             return Err(Problem::setup(Cause::StateDirOpen, message, "remove that folder"));
         }
         let (clock, cancel) = (SystemClock::default(), Cancel::default());
-        let lock = Lock::take(&self.path.join(name), Files::OWN, patience, (&clock, &cancel));
+        let lock = Lock::take(&self.path.join(name), Files::OWN, patience, &clock, &cancel);
         lock.map_err(|error| match error {
             LockError::Busy(holder) => {
                 Problem::setup(Cause::Busy, format!("{holder} is updating renew"), "wait for it")

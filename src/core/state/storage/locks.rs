@@ -62,10 +62,16 @@ impl StateDir {
         &self,
         service: &str,
         patience: Duration,
-        waits: (&dyn Clock, &Cancel),
+        clock: &dyn Clock,
+        cancel: &Cancel,
     ) -> Result<ServiceLock, Problem> {
-        let lock =
-            Lock::take(&self.root().join("locks").join(service), Files::OWN, patience, waits);
+        let lock = Lock::take(
+            &self.root().join("locks").join(service),
+            Files::OWN,
+            patience,
+            clock,
+            cancel,
+        );
         lock.map(|lock| ServiceLock { lock, service: service.to_owned() })
             .map_err(|error| busy(service, &error))
     }
@@ -75,7 +81,7 @@ impl StateDir {
     /// # Errors
     /// Fails like [`StateDir::lock`].
     pub fn lock_between_ticks(&self, service: &str) -> Result<ServiceLock, Problem> {
-        self.lock_within(service, IDLE_RUN_MAX, (&SystemClock::default(), &Cancel::default()))
+        self.lock_within(service, IDLE_RUN_MAX, &SystemClock::default(), &Cancel::default())
     }
 
     /// Takes the lock under which a run changes a file of sites, or takes its turn beside a proxy.
@@ -107,7 +113,7 @@ impl StateDir {
 
     /// Waits at most `patience` until no download is under way.
     pub fn await_download(&self, patience: Duration, clock: &dyn Clock, cancel: &Cancel) {
-        drop(Lock::take(&self.download_lock(), Files::OWN, patience, (clock, cancel)));
+        drop(Lock::take(&self.download_lock(), Files::OWN, patience, clock, cancel));
     }
 
     fn download_lock(&self) -> PathBuf {
@@ -125,12 +131,13 @@ impl StateDir {
         &self,
         project: &str,
         patience: Duration,
-        waits: (&dyn Clock, &Cancel),
+        clock: &dyn Clock,
+        cancel: &Cancel,
     ) -> Result<Lock, Problem> {
         // No service has such a name.
         let path = self.root().join("locks").join(format!("project@{project}"));
-        Lock::take(&path, Files::OWN, patience, waits).map_err(|error| match error {
-            LockError::Busy(_) if waits.1.is_set() => Problem::interrupted(),
+        Lock::take(&path, Files::OWN, patience, clock, cancel).map_err(|error| match error {
+            LockError::Busy(_) if cancel.is_set() => Problem::interrupted(),
             LockError::Busy(holder) => Problem::engine(
                 Cause::ProjectBusy,
                 format!("the compose project {project} is being worked on by {holder}"),
@@ -144,8 +151,9 @@ impl StateDir {
 }
 
 fn take_soon(path: &Path, subject: &str) -> Result<Lock, Problem> {
-    let waits: (&dyn Clock, _) = (&SystemClock::default(), &Cancel::default());
-    Lock::take(path, Files::OWN, BRIEF_HOLD_MAX, waits).map_err(|error| busy(subject, &error))
+    let (clock, cancel) = (&SystemClock::default(), &Cancel::default());
+    Lock::take(path, Files::OWN, BRIEF_HOLD_MAX, clock, cancel)
+        .map_err(|error| busy(subject, &error))
 }
 
 fn take_if_free(path: &Path, subject: &str) -> Result<Option<Lock>, Problem> {

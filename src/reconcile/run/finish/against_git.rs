@@ -144,7 +144,10 @@ impl Ending<'_> {
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),
             // The running containers that renew has not verified, as after compose by hand.
             strangers: containers.filter_map(|it| as_stranger(self.record, it)).collect(),
-            observed_targets: positions.iter().filter_map(|it| self.observed_target(it)).collect(),
+            observed_targets: positions
+                .iter()
+                .filter_map(|(key, it)| self.observed_target(key, it))
+                .collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
             ceded_files: target.git_wins.keys().cloned().collect(),
@@ -166,7 +169,8 @@ impl Ending<'_> {
     /// A hash of what git declares for a compose service, if its position is to be only observed.
     fn observed_target(
         &self,
-        (key, position): (&ServiceKey, &Position),
+        key: &ServiceKey,
+        position: &Position,
     ) -> Option<(ServiceKey, String)> {
         let declared = || self.plan.target.desired.service(key);
         let hash = || self.record.pending.target_of(key, declared(), self.scope.now()).sha256;

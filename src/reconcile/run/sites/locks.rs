@@ -29,7 +29,8 @@ pub fn added(
     released: &[(ServiceKey, Value)],
     in_git: &mut OthersInGit,
     proxies: &Proxies,
-    (named, before): (&StackSite, &AnsweredSite),
+    named: &StackSite,
+    before: &AnsweredSite,
 ) -> Result<Locks, Problem> {
     let old = Version::from_iter(released.iter().map(|(key, it)| (key.clone(), it)));
     let new = version_of(&plan.target.effective_stacks().list);

@@ -181,9 +181,10 @@ impl SiteCheck {
         let now = clients.clock.monotonic();
         let mut due = Vec::from_iter(self.open.extract_if(.., |it| it.pace.is_due(now)));
         for watched in due.iter_mut().filter(|it| it.locks.is_none() && !scope.is_rollback()) {
-            let Some(site) = Some(&watched.named).zip(watched.before()) else { continue };
+            let Some(before) = watched.before() else { continue };
+            let (named, in_git) = (&watched.named, &mut self.in_git);
             watched.locks =
-                Some(locks::added(scope, plan, &self.released, &mut self.in_git, &proxies, site)?);
+                Some(locks::added(scope, plan, &self.released, in_git, &proxies, named, before)?);
         }
         let (answered_at, no_locks) = (self.before.at, Locks::new());
         let replies = side_by_side(&due, |it| {

@@ -62,7 +62,9 @@ impl AddressPool {
     /// Parses a declared pool. If a bridge names no gateway, the engine gives it the first
     /// assignable address without reporting that (libnetwork `ipam`).
     pub fn declared<'t>(
-        (subnet, range, gateway): (&str, &str, &'t str),
+        subnet: &str,
+        range: &str,
+        gateway: &'t str,
         auxiliary: impl Iterator<Item = &'t str>,
         is_bridge: bool,
     ) -> AddressPool {
@@ -93,11 +95,11 @@ mod tests {
             ("fd00:1::/64", "", "fd00:1::9/64", "fd00:1::9"),
             ("", "", "", ""),
         ] {
-            let pool = AddressPool::declared((subnet, range, gateway), [].into_iter(), true);
+            let pool = AddressPool::declared(subnet, range, gateway, [].into_iter(), true);
             let found: Vec<String> = pool.reserved.iter().map(ToString::to_string).collect();
             assert_eq!(found.join(" "), reserved, "{subnet} {range} {gateway}");
         }
-        let apart = AddressPool::declared(("10.1.2.0/24", "", ""), ["10.1.2.9"].into_iter(), false);
+        let apart = AddressPool::declared("10.1.2.0/24", "", "", ["10.1.2.9"].into_iter(), false);
         assert_eq!(apart.reserved.len(), 1, "only a bridge is sure to have a gateway");
     }
 }

@@ -157,7 +157,7 @@ pub(super) fn is_same(
         return Ok(true);
     }
     let git = scope.cx.git;
-    match git.differ_in((one, other), paths) {
+    match git.differ_in(one, other, paths) {
         Err(_) if git.commit(one)?.is_none() || git.commit(other)?.is_none() => Ok(false),
         differ => Ok(!differ?),
     }

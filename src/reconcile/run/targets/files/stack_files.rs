@@ -406,9 +406,7 @@ fn differing_paths(
         let differs = match newer.tracked.get(&path).or(newer.sources.get(&path)) {
             Some(new_id) => *new_id != old_id,
             None if formerly_tracked.contains(&path) => false,
-            None => {
-                scope.cx.git.differ_in((commit, &scope.cx.target.id), &[path.clone()].into())?
-            }
+            None => scope.cx.git.differ_in(commit, &scope.cx.target.id, &[path.clone()].into())?,
         };
         paths.extend(differs.then_some(path));
     }
