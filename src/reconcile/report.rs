@@ -98,6 +98,10 @@ pub struct ServiceReport {
     pub evidence: Vec<ContainerEvidence>,
     /// Findings that need no action; `None` if the run ended before it observed.
     pub remarks: Option<Remarks>,
+    /// `None` if the run ended before it observed, which does not mean that all is well.
+    pub condition: Option<Condition>,
+    /// The changes that wait for a person; `None` if the run ended before it observed.
+    pub wait_report: Option<WaitReport>,
     /// In the plan of a push, the state of the lease.
     pub lease: Option<SlotOutlook>,
 }
@@ -137,13 +141,6 @@ impl Order {
 /// The state before a run, from which the history explains its changes.
 #[derive(Debug, Default)]
 pub struct Baseline {
-    /// The image references; empty unless the run carries out a rollback by hand.
-    pub images_before_rollback: BTreeMap<ServiceKey, String>,
-    /// The compose services that run a version which somebody has started by hand, each with the
-    /// image reference of that version.
-    pub changed_by_hand: BTreeMap<ServiceKey, String>,
-    /// The references whose local image is the one that the registry has now.
-    pub same_as_registry: BTreeSet<String>,
     /// The commit of the previous release; empty if there is none.
     pub from: String,
     /// The commit that the run was to deploy; empty if the run failed before it filled this in.
@@ -162,6 +159,13 @@ pub struct Baseline {
     /// The compose services that may still have the container of a change that failed at another
     /// commit, each with the id of that image.
     pub left_by_failure: BTreeMap<ServiceKey, String>,
+    /// The image references; empty unless the run carries out a rollback by hand.
+    pub images_before_rollback: BTreeMap<ServiceKey, String>,
+    /// The compose services that run a version which somebody has started by hand, each with the
+    /// image reference of that version.
+    pub changed_by_hand: BTreeMap<ServiceKey, String>,
+    /// The references whose local image is the one that the registry has now.
+    pub same_as_registry: BTreeSet<String>,
 }
 
 /// Findings of a run that lead to no action.
@@ -173,11 +177,13 @@ pub struct Remarks {
     pub inactive: BTreeSet<ServiceKey>,
     /// A warning for each compose service and directory of renew that it mounts.
     pub exposures: Vec<String>,
-    /// The ID of the change that waits for approval.
-    pub approval_id: Option<String>,
+}
+
+/// How the containers and sites of a service do at the end of a run.
+#[derive(Debug, Default)]
+pub struct Condition {
     /// The compose services that fail, also those that the error does not name.
     pub failures: Findings,
-    pub wait_report: WaitReport,
     /// True if the engine calls a container of the service unhealthy, and its check is not waived.
     pub has_unhealthy: bool,
     /// True if a person has stopped a container of the service, or taken it down.
@@ -199,42 +205,29 @@ pub enum LostSites {
 
 impl Remarks {
     fn without_secrets(self) -> Remarks {
-        let Remarks {
-            unasked,
-            inactive,
-            exposures,
-            approval_id,
-            failures,
-            wait_report,
-            has_unhealthy,
-            has_stops,
-            lost_sites,
-            site_recovered_at,
-        } = self;
+        let Remarks { unasked, inactive, exposures } = self;
         let unasked = unasked.into_iter().map(|(image, failure)| {
             let LookupFailure { why, resolution, kind } = failure;
             (hide(&image), LookupFailure { why: hide(&why), resolution, kind })
         });
         let exposures = exposures.iter().map(|warning| hide(warning)).collect();
+        Remarks { unasked: unasked.collect(), inactive, exposures }
+    }
+}
+
+impl Condition {
+    fn without_secrets(self) -> Condition {
+        let Condition { failures, has_unhealthy, has_stops, lost_sites, site_recovered_at } = self;
         let failures = failures.without_secrets();
-        Remarks {
-            unasked: unasked.collect(),
-            inactive,
-            exposures,
-            approval_id,
-            failures,
-            wait_report,
-            has_unhealthy,
-            has_stops,
-            lost_sites,
-            site_recovered_at,
-        }
+        Condition { failures, has_unhealthy, has_stops, lost_sites, site_recovered_at }
     }
 }
 
 /// What a run reports about the changes that wait for a person. It is free of secrets.
 #[derive(Debug, Default)]
 pub struct WaitReport {
+    /// The ID of the change that waits for approval.
+    pub approval_id: Option<String>,
     /// The request to accept refused changes.
     pub consent_request: Option<ConsentRequest>,
     /// The history's note on the commit whose consent the run has used.
@@ -292,11 +285,11 @@ impl ServiceReport {
 
     /// Returns true if there is news about a change that still waits for a person.
     pub fn has_wait_news(&self) -> bool {
-        self.wait_report().is_some_and(|it| !it.news.is_empty())
+        self.wait_report.as_ref().is_some_and(|it| !it.news.is_empty())
     }
 
     pub fn lost_sites(&self) -> LostSites {
-        self.remarks.as_ref().map_or(LostSites::None, |remarks| remarks.lost_sites)
+        self.condition.as_ref().map_or(LostSites::None, |condition| condition.lost_sites)
     }
 
     /// Merges this report with that of a `later` run in the same pass, which has only checked the
@@ -309,11 +302,13 @@ impl ServiceReport {
             (_, Some(Outcome::Ok)) => Some(Outcome::Changed),
             (_, result) => result,
         };
-        ServiceReport { result, error: later.error, remarks: later.remarks, ..self }
+        let ServiceReport { error, remarks, condition, wait_report, .. } = later;
+        ServiceReport { result, error, remarks, condition, wait_report, ..self }
     }
 
-    pub fn wait_report(&self) -> Option<&WaitReport> {
-        Some(&self.remarks.as_ref()?.wait_report)
+    /// The ID of the change that waits for approval.
+    pub fn approval_id(&self) -> Option<&str> {
+        self.wait_report.as_ref()?.approval_id.as_deref()
     }
 
     /// The warning that `docker compose up` by hand would start a version which waits.
@@ -381,6 +376,8 @@ impl ServiceReport {
             evidence: self.evidence,
             outages: self.outages,
             lease: self.lease,
+            condition: self.condition.map(Condition::without_secrets),
+            wait_report: self.wait_report,
             remarks,
         }
     }
@@ -396,7 +393,8 @@ impl ServiceReport {
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)
             || self.starts_by_hand_warning().is_some()
             || self
-                .wait_report()
+                .wait_report
+                .as_ref()
                 .is_some_and(|it| it.notes(&self.name, &self.actions).next().is_some())
             || self.warnings.iter().any(|it| it.cause == Cause::NotConnected)
             || !self.tried.is_empty() && self.warnings.iter().any(is_about_ignored_input)

@@ -41,9 +41,9 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
     let open = events::own_problems(config);
     let is_suspect = |run: &&ServiceReport| {
         let is_open = open.iter().any(|it| it.concern == Concern::of_health(&run.name));
-        // A run has no `remarks` if it ended before it observed the containers.
-        match &run.remarks {
-            Some(remarks) => remarks.has_unhealthy || is_open,
+        // A run has no `condition` if it ended before it observed the containers.
+        match &run.condition {
+            Some(condition) => condition.has_unhealthy || is_open,
             None => has_failed_blindly(config, run),
         }
     };
@@ -53,7 +53,7 @@ pub(super) fn checks_after(clients: &Clients<'_>, config: &Config, report: &Repo
         poll(clients, config, &suspects);
     }
     for run in report.services.iter().filter(|_| !clients.cancel.is_set()) {
-        if run.remarks.as_ref().is_none_or(|it| it.has_stops)
+        if run.condition.as_ref().is_none_or(|it| it.has_stops)
             || open.iter().any(|it| it.concern == Concern::of_stops(&run.name))
         {
             poll_stops(clients, config, &run.name, &open);
@@ -69,8 +69,8 @@ pub(super) fn disks(clients: &Clients<'_>, config: &Config, report: &Report) {
     if !state.root().exists() || state.check().is_err() {
         return;
     }
-    // A run with `remarks` has observed containers, so the engine answers.
-    let has_engine = report.services.iter().any(|run| run.remarks.is_some());
+    // A run with a `condition` has observed containers, so the engine answers.
+    let has_engine = report.services.iter().any(|run| run.condition.is_some());
     let stored_folder = engine_folder::load(&state);
     let is_needed = stored_folder.is_none() && config.disk_floor_bytes > 0 && has_engine;
     // Ask the engine only if the folder is needed and unknown. Otherwise use an answer that it has

@@ -31,7 +31,9 @@ pub(in crate::cli) fn heal(mut request: PassRequest<'_>, signals: &Signals) -> O
     match renew_reconcile::sync(&clients.triggered_by(Trigger::Engine.name()), &request) {
         Synced::Done(mut report) if report.services.iter().any(|it| !it.tried.is_empty()) => {
             // No registry was asked, which is nothing to report.
-            report.services.iter_mut().for_each(|service| service.remarks = None);
+            for service in &mut report.services {
+                (service.remarks, service.condition, service.wait_report) = (None, None, None);
+            }
             Some(report)
         }
         Synced::Done(_) | Synced::ConfigMoved(_) | Synced::FoldersChanged(_) => None,

@@ -146,7 +146,7 @@ fn new_remarks(
                 Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
             found.insert(format!("{prefix}{image}"), lasting.reported(now));
         }
-        if let Some(id) = service.remarks.as_ref().and_then(|it| it.approval_id.as_ref()) {
+        if let Some(id) = service.approval_id() {
             let asked = Lasting::new(
                 EventName::Deferred,
                 Cause::NeedsApproval.key(),
@@ -281,7 +281,7 @@ pub fn has_news(report: &Report) -> bool {
         || report.services.iter().any(|service| {
             !service.result.is_some_and(|result| quiet.contains(&result))
                 || service.actions.iter().any(is_news)
-                || service.remarks.as_ref().is_some_and(|it| it.approval_id.is_some())
+                || service.approval_id().is_some()
         })
 }
 

@@ -27,7 +27,7 @@ pub struct Lasting {
     pub message: String,
     /// Advice for the operator; may be empty.
     pub resolution: String,
-    /// The target that this run rolled back or asks about. Another target with the same words is news.
+    /// The commit that this run rolled back. Another commit with the same words is news.
     pub undone: Option<String>,
     /// The ID that a person has to accept or approve. Another ID with the same words is news.
     pub request_id: Option<String>,
@@ -191,11 +191,11 @@ impl Lasting {
     }
 
     fn has_other_target(&self, known: &ReportedProblem) -> bool {
-        self.target().is_some_and(|target| Some(target) != known.undone.as_ref())
+        self.target().is_some_and(|target| Some(target) != known.target.as_ref())
     }
 
-    /// The target that was rolled back or is asked about. The stored key `undone` holds either.
-    pub fn target(&self) -> Option<&String> {
+    /// The target that was rolled back or is asked about.
+    fn target(&self) -> Option<&String> {
         self.undone.as_ref().or(self.request_id.as_ref())
     }
 
@@ -210,7 +210,7 @@ impl Lasting {
             reason: self.reason.clone(),
             gist: gist(&self.message),
             message: self.message.clone(),
-            undone: self.target().cloned(),
+            target: self.target().cloned(),
             since: now,
             reported_at: now,
         }

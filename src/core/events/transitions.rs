@@ -149,7 +149,7 @@ impl<'a> News<'a> {
             // Its words get better once the image is pulled, and it is still one request.
             let is_known = self.open.iter().any(|it| {
                 it.concern.service() == Some(run.service)
-                    && it.problem.undone.as_ref() == Some(&request.id)
+                    && it.problem.target.as_ref() == Some(&request.id)
             });
             if !is_known {
                 self.set(

@@ -106,12 +106,12 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
             .as_ref()
             .map(|entry| headline::deed(report, entry, &record, || saved_since(cx, began))),
         deployed,
-        asides: report.wait_report().map(|it| it.news.clone()).unwrap_or_default(),
+        asides: report.wait_report.as_ref().map(|it| it.news.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: warnings_of(report, &[Cause::Unchecked]),
         change_warnings: warnings_of(report, &of_change()),
         has_dropped_site: report.lost_sites() == LostSites::Dropped,
-        site_recovered_at: report.remarks.as_ref().and_then(|it| it.site_recovered_at),
+        site_recovered_at: report.condition.as_ref().and_then(|it| it.site_recovered_at),
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,
@@ -209,7 +209,7 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
 /// ids of the failed images are appended to the commit or request that identifies it. A tag can
 /// move to another bad image without a new commit, and that has to count as a new problem.
 fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
-    let mut problem = report.open_problem()?;
+    let mut problem = report.lasting()?;
     problem.compose_services = headline::troubled(report);
     let target = problem.undone.as_mut().or(problem.request_id.as_mut());
     if let (Some(target), Some(change)) = (target, change) {
@@ -370,7 +370,7 @@ fn entry(
             .iter()
             .map(|cause| hide(cause))
             .chain(approvals(&record, report))
-            .chain(report.wait_report().and_then(|it| it.acceptance_note.clone()))
+            .chain(report.wait_report.as_ref().and_then(|it| it.acceptance_note.clone()))
             .chain(by_hand)
             .collect(),
         beside_git: !by_commit,

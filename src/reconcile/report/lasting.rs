@@ -10,15 +10,8 @@ use renew_core::state::record::consent::ConsentRequest;
 impl ServiceReport {
     /// The open problem that an operator should hear of: the error, the refused changes, or a tag
     /// that moves so often that its image never gets old enough to be deployed.
-    /// For a refusal, `undone` has the ID that accepts it.
     pub fn lasting(&self) -> Option<Lasting> {
-        let problem = self.open_problem()?;
-        Some(Lasting { undone: problem.target().cloned(), ..problem })
-    }
-
-    /// The same with the ID of a request kept apart from the target of a rollback.
-    pub fn open_problem(&self) -> Option<Lasting> {
-        let findings = self.remarks.as_ref().map(|remarks| remarks.failures.clone());
+        let findings = self.condition.as_ref().map(|condition| condition.failures.clone());
         Some(Lasting { findings, ..self.most_urgent_problem()? })
     }
 
@@ -48,7 +41,7 @@ impl ServiceReport {
         for action in self.actions.iter().filter(|action| action.reason.needs_operator()) {
             waiting_changes.push(format!("{}: {}", action.compose_service, action.detail));
         }
-        let consent = self.wait_report().and_then(|it| it.consent_request.as_ref());
+        let consent = self.wait_report.as_ref().and_then(|it| it.consent_request.as_ref());
         if waiting_changes.is_empty() && result == Outcome::Refused {
             waiting_changes =
                 consent.map_or(vec!["a change is refused".to_owned()], |it| it.changes.clone());
@@ -97,20 +90,23 @@ impl ServiceReport {
 
 #[cfg(test)]
 mod tests {
-    use crate::report::{Outcome, Remarks, ServiceReport};
+    use crate::report::{Outcome, ServiceReport, WaitReport};
     use renew_core::state::record::consent::ConsentRequest;
 
     #[test]
-    fn a_program_finds_the_id_of_a_refusal_in_undone() {
+    fn the_id_of_a_refusal_is_stored_as_its_target() {
         let (id, file) = ("4f1c".to_owned(), Some("compose.yaml".to_owned()));
-        let mut remarks = Remarks::default();
-        remarks.wait_report.consent_request =
-            Some(ConsentRequest { id, changes: vec!["a volume".into()], file });
+        let consent_request = Some(ConsentRequest { id, changes: vec!["a volume".into()], file });
         let report = ServiceReport {
             result: Some(Outcome::Refused),
-            remarks: Some(remarks),
+            wait_report: Some(WaitReport { consent_request, ..WaitReport::default() }),
             ..ServiceReport::default()
         };
-        assert_eq!(report.lasting().unwrap().undone.as_deref(), Some("4f1c"));
+        let lasting = report.lasting().unwrap();
+        assert_eq!(
+            (lasting.request_id.as_deref(), lasting.undone.as_deref()),
+            (Some("4f1c"), None)
+        );
+        assert_eq!(lasting.reported(chrono::DateTime::UNIX_EPOCH).target.as_deref(), Some("4f1c"));
     }
 }

@@ -129,7 +129,7 @@ fn a_second_failure_is_printed_once_each_time_it_begins() {
         });
         let failures = Findings { all: all.collect(), ..Findings::default() };
         let mut report = report(Outcome::Failed, Some(failures.all[0].problem.clone()), "a");
-        report.services[0].remarks.get_or_insert_default().failures = failures;
+        report.services[0].condition.get_or_insert_default().failures = failures;
         assert_eq!(host.sync(&report, &[], audience, minute), expected, "minute {minute}");
     }
 }

@@ -21,9 +21,9 @@ pub struct ReportedProblem {
     pub gist: String,
     /// The message as it was reported.
     pub message: String,
-    /// The commit that was rolled back because of the problem.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub undone: Option<String>,
+    /// The commit that was rolled back because of the problem, or the ID that a person was asked about.
+    #[serde(rename = "undone", default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
     /// Time of its first occurrence.
     pub since: DateTime<Utc>,
     /// Time of the last report.
@@ -93,7 +93,7 @@ mod tests {
             reason: "exited".to_owned(),
             gist: "web exited".to_owned(),
             message: "web exited".to_owned(),
-            undone: Some("abc".to_owned()),
+            target: Some("abc".to_owned()),
             since: DateTime::UNIX_EPOCH,
             reported_at: DateTime::UNIX_EPOCH,
         };

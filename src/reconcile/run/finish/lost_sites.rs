@@ -338,10 +338,10 @@ fn list(
     let is_known = |site| known.sites.keys().any(|it| it == site || place(it) == place(site));
     let removed = stored.sites.keys().filter(|site| !is_known(site));
     tell_removals(scope, &mut others, removed, report);
-    if let Some(remarks) = &mut report.remarks
+    if let Some(condition) = &mut report.condition
         && dropped.iter().any(|(_, it)| it.loss.is_some() && it.touch.is_some())
     {
-        remarks.lost_sites = LostSites::Dropped;
+        condition.lost_sites = LostSites::Dropped;
     }
     Ok((known, released))
 }
@@ -398,8 +398,8 @@ fn not_yet(site: &str, reply: &str) -> Problem {
 /// Adds the sites that were lost after a change to the failures in a `report`. They are its error,
 /// unless it has another.
 fn enter_losses(scope: RunScope<'_>, plan: &Plan, known: &KnownSites, report: &mut ServiceReport) {
-    if let Some(remarks) = &mut report.remarks {
-        remarks.site_recovered_at =
+    if let Some(condition) = &mut report.condition {
+        condition.site_recovered_at =
             known.sites.values().filter_map(|it| Some(it.recovery?.at)).max();
     }
     let lost = || known.losses().filter(|(_, entry, _)| entry.touch.is_some());
@@ -415,11 +415,11 @@ fn enter_losses(scope: RunScope<'_>, plan: &Plan, known: &KnownSites, report: &m
     if role == Role::Beside {
         report.notes.push(problem.to_string());
     }
-    let Some(remarks) = &mut report.remarks else { return };
-    remarks.lost_sites = LostSites::Present;
+    let Some(condition) = &mut report.condition else { return };
+    condition.lost_sites = LostSites::Present;
     for (site, entry, _) in lost() {
         let Some(key) = entry.servers.first() else { continue };
-        remarks.failures.all.push(failures::of_site(
+        condition.failures.all.push(failures::of_site(
             plan,
             key.clone(),
             site,

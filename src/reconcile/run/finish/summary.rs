@@ -12,7 +12,7 @@ use super::{dependents, failures, slot_return, wait_report};
 use crate::observe::Observation;
 use crate::observe::health::examination::as_listed;
 use crate::preflight::exposure::Exposure;
-use crate::report::{Baseline, Outcome, Remarks, ServiceReport};
+use crate::report::{Baseline, Condition, Outcome, Remarks, ServiceReport, WaitReport};
 use crate::run::admit::{blocked, succession};
 use crate::run::applied::Applied;
 use crate::run::change::{host_files, ordered};
@@ -143,6 +143,10 @@ pub fn finish(
             succession::recall_predecessors(scope, record);
         }
         report.remarks = Some(remarks(scope, plan));
+        report.condition = Some(observed_condition(&plan.observation));
+        let approval_id =
+            plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
+        report.wait_report = Some(WaitReport { approval_id, ..WaitReport::default() });
         warn_of_stacks(scope, plan, report);
         // The status shows these warnings. `begin` has already put the same into the notes.
         report.warnings.extend(settings::misspelt_names(scope, &plan.target.stacks));
@@ -177,10 +181,13 @@ pub fn finish(
         }
         report.error = Some(problem);
     }
-    if let Some(remarks) = &mut report.remarks {
-        remarks.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
-        remarks.wait_report = wait_report::after_run(scope, plan, record, applied);
-        report.notes.extend(remarks.wait_report.notes(scope.name(), &plan.actions));
+    if let Some(condition) = &mut report.condition {
+        condition.failures = failures::find(scope, plan, record, applied, report.error.as_ref());
+    }
+    if let Some(waits) = &mut report.wait_report {
+        let approval_id = waits.approval_id.take();
+        *waits = WaitReport { approval_id, ..wait_report::after_run(scope, plan, record, applied) };
+        report.notes.extend(waits.notes(scope.name(), &plan.actions));
     }
     if !scope.is_rollback() {
         host_files::add_to_failure(outcome, report);
@@ -234,13 +241,15 @@ pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
     report.unbuilt = plan::mark_unbuilt(&mut report.actions, desired, observed);
 }
 
+/// The condition of a service as far as an observation shows it.
+fn observed_condition(Observation { record, containers, .. }: &Observation) -> Condition {
+    let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
+    Condition { has_unhealthy, has_stops: !record.stops().is_empty(), ..Condition::default() }
+}
+
 /// Collects the findings that lead to no action.
 pub fn remarks(scope: RunScope<'_>, plan: &Plan) -> Remarks {
-    let approval_id = plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
-    let Observation { record, containers, .. } = &plan.observation;
-    let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
-    let has_stops = !record.stops().is_empty();
-    let mut remarks = Remarks { approval_id, has_unhealthy, has_stops, ..Remarks::default() };
+    let mut remarks = Remarks::default();
     // List the images whose registry could not be asked.
     for (name, image) in &plan.observation.observed.images {
         // With the containerd image store, the failed lookup may be that of the image's own digest

@@ -76,6 +76,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     let used_consent =
         old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
     WaitReport {
+        approval_id: None,
         acceptance_note: used_consent
             .map(|given| format!("accepted by {} ({})", given.by, given.id)),
         consent_request: new.pending.consent.request,
