@@ -6,6 +6,7 @@
 //! caches that spare each run from resolving the other services again. It runs nothing itself.
 
 pub(crate) mod fix_search;
+pub mod pass_facts;
 mod providers;
 pub mod run_queue;
 pub mod shared_projects;
@@ -15,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::report::{Commits, Report};
+use pass_facts::PassFacts;
 use renew_base::problem::Problem;
 use renew_base::sys;
 use renew_clients::connections::Clients;
@@ -39,6 +41,8 @@ pub type DeclaredStacks = Arc<Result<Vec<Stack>, String>>;
 pub struct Context<'a> {
     /// Engine, compose, registries and clock.
     pub clients: &'a Clients<'a>,
+    /// What the pass has done to containers, and found out about them.
+    pub facts: PassFacts,
     /// The state directory.
     pub state: StateDir,
     /// The repository, including the objects that a plan fetched.
@@ -90,7 +94,7 @@ pub struct ContextMemory {
 
 impl<'a> Context<'a> {
     /// Creates the context of a pass towards the target of `worktree`.
-    pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>) -> Context<'a> {
+    pub fn new(worktree: Worktree<'a>, compose: &'a Compose<'a>, facts: &PassFacts) -> Context<'a> {
         let Worktree { clients, config, state, git, repository, choice, .. } = worktree;
         // A sync has the `repository`, or relies on what another pass has read of it (`Shared`). It
         // keeps its temporary files in the state directory, and a preview does not.
@@ -105,6 +109,7 @@ impl<'a> Context<'a> {
         };
         Context {
             clients,
+            facts: facts.clone(),
             state: state.clone(),
             git,
             target: &choice.target,

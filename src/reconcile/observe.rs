@@ -206,7 +206,9 @@ pub fn observe(
         let state = match stopped_orphans.is_down(container) {
             true if declared.contains(&container.key()) => ContainerState::Absent,
             true => ContainerState::Stopped(0),
-            false => condition::state_of(clients, desired, container, &record, &mut notes)?,
+            false => {
+                condition::state_of(clients, &cx.facts, desired, container, &record, &mut notes)?
+            }
         };
         // The planner protects mounts as data. That is needless for a container that counts as
         // missing and was never part of a release, and for an abandoned addition.

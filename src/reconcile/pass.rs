@@ -23,6 +23,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use crate::context::Context;
+use crate::context::pass_facts::PassFacts;
 use crate::report::{Commits, Report, ServiceReport};
 use crate::run;
 use crate::run::scope::{RunKind, RunScope};
@@ -117,7 +118,12 @@ pub fn plan_choice(
     let compose = clients.compose()?;
     let worktree = Worktree::new(clients, request.config, &state, git, None, choice);
     unrecorded::learn_mounts(&worktree);
-    Ok(preview(&Context::new(worktree, &compose), request, RunKind::PushPlan, None))
+    Ok(preview(
+        &Context::new(worktree, &compose, &PassFacts::default()),
+        request,
+        RunKind::PushPlan,
+        None,
+    ))
 }
 
 /// Plans each requested service, and reports them in the order of the request.
@@ -214,7 +220,7 @@ pub fn with_preview_context<T>(
     let compose = clients.compose()?;
     let worktree = Worktree::new(clients, config, &state, reader, None, &choice);
     unrecorded::learn_mounts(&worktree);
-    let cx = Context::new(worktree, &compose);
+    let cx = Context::new(worktree, &compose, &PassFacts::default());
     Ok(inspect(&cx, fetch_error))
 }
 

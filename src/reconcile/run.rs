@@ -394,7 +394,8 @@ impl Run {
         // A newer renew has written the record, so this one cannot use it and the run fails. It
         // still starts the stopped containers of that record, so that they do not stay down.
         if record.as_ref().is_err_and(|problem| problem.cause == Cause::StateNewer)
-            && let Err(problem) = without_plan::start_stopped(cx.clients, &cx.state, service)
+            && let Err(problem) =
+                without_plan::start_stopped(cx.clients, &cx.facts, &cx.state, service)
         {
             log::warn!("{name}: {problem}");
         }

@@ -12,7 +12,7 @@ pub mod remote;
 pub mod tracker;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,10 +24,9 @@ use chrono::{DateTime, Utc};
 use crate::docker::compose::Compose;
 use crate::docker::context::DockerContext;
 use crate::docker::digest::Digest;
-use crate::docker::engine::{Container, ContainerId, DEFAULT_HOST, Engine, Image, Info};
+use crate::docker::engine::{Container, DEFAULT_HOST, Engine, Image, Info};
 use crate::docker::reference::{Named, Reference};
 use crate::docker::registry::{RegistryClient, RegistryError};
-use crate::docker::unmounted::Search;
 use crate::lease::Slot;
 use download::DownloadSlot;
 use fallback::Fallback;
@@ -163,20 +162,10 @@ pub struct Clients<'a> {
     pub fallback: Fallback,
     /// The tags that were pulled without a request for their digest, and not observed since.
     just_pulled: RefCell<Vec<Named>>,
-    /// The ids of the containers that renew itself stops, in order to replace them.
-    pub own_stops: RefCell<BTreeSet<String>>,
-    /// The ids of the containers that this pass has measured idle since their start.
-    pub found_idle: RefCell<BTreeSet<ContainerId>>,
-    /// The hashes of the files that were read back, by container id and path; `None` if unknown.
-    pub copied_files: RefCell<BTreeMap<(String, String), Option<String>>>,
-    /// The latest search for databases in each container.
-    pub searches: RefCell<BTreeMap<ContainerId, Search>>,
     /// True once a container's process was found under the id that the engine gives it.
     pub sees_processes: Cell<bool>,
     /// The download size of each reference that this pass has asked about.
     pub sizes: RefCell<BTreeMap<String, Result<u64, RegistryError>>>,
-    /// The services that need a run of a newer commit at once, in a pass that is not the daemon's.
-    pub successors: RefCell<Vec<String>>,
     /// The tracker of the run whose turn it is.
     pub tracker: RefCell<Option<Tracker>>,
 }
@@ -217,11 +206,6 @@ impl<'a> Clients<'a> {
             digests: RefCell::default(),
             fallback: Fallback::default(),
             just_pulled: RefCell::default(),
-            own_stops: RefCell::default(),
-            successors: RefCell::default(),
-            found_idle: RefCell::default(),
-            copied_files: RefCell::default(),
-            searches: RefCell::default(),
             sees_processes: Cell::new(false),
             sizes: RefCell::default(),
             tracker: RefCell::default(),
@@ -247,13 +231,6 @@ impl<'a> Clients<'a> {
     pub fn ask_daemon_for_run(&self, service: &str) -> bool {
         let ask = self.process_cache().and_then(|cache| cache.run_requests.0.get());
         ask.inspect(|ask| ask(service)).is_some()
-    }
-
-    /// Asks for a run of a service in a pass of its own, which fetches anew.
-    pub fn ask_for_successor(&self, service: &str) {
-        if !self.ask_daemon_for_run(service) {
-            self.successors.borrow_mut().push(service.to_owned());
-        }
     }
 
     /// The location of docker.

@@ -120,7 +120,7 @@ impl Apply<'_> {
             let grace = stack.model().longest_stop(&[name]);
             for container in containers {
                 if networks.iter().any(|network| is_in(container, network)) {
-                    self.clients.own_stops.borrow_mut().insert(container.id.0.clone());
+                    self.facts.add_own_stop(&container.id.0);
                     self.clients.engine()?.stop(&container.id, grace)?;
                 }
             }

@@ -282,7 +282,7 @@ fn make_room(work: &StackWork<'_>, takers: &[&str]) -> Result<(), Problem> {
             if matches!(current.state, State::Running | State::Restarting) {
                 let listed: Vec<String> = claims.iter().map(Claim::to_string).collect();
                 log::info!("{} gives up {}", old.name, listed.join(", "));
-                work.apply.clients.own_stops.borrow_mut().insert(old.id.0.clone());
+                work.apply.facts.add_own_stop(&old.id.0);
                 engine.stop(&old.id, work.apply.stop_grace(giver))?;
             }
             if claims.contains(&Claim::Name(current.name)) {

@@ -36,8 +36,7 @@ pub(super) fn is_in_the_way(apply: &Apply<'_>, leaving: &Action, actions: &[Acti
     }
     // An orphan that is to be stopped and kept comes first if renew has stopped it already, for a
     // network or a snapshot. It is not started again.
-    let has_stopped =
-        leaving.containers.iter().any(|id| apply.clients.own_stops.borrow().contains(id));
+    let has_stopped = leaving.containers.iter().any(|id| apply.facts.is_own_stop(id));
     leaving.only_stops() && has_stopped
         || actions.iter().any(|taker| !needed_by(apply, taker, leaving).is_empty())
 }

@@ -86,7 +86,7 @@ impl StackWaves {
 /// own. Returns false instead if another tool has stopped one of them since the plan was made, as
 /// for a backup. The change then waits.
 fn claim(work: &StackWork<'_>, action: &Action) -> bool {
-    let Apply { clients, observation, .. } = work.apply;
+    let Apply { clients, facts, observation, .. } = work.apply;
     if !action.makes() && !action.restarts() {
         return true;
     }
@@ -94,12 +94,14 @@ fn claim(work: &StackWork<'_>, action: &Action) -> bool {
     for container in observation.containers_of(&key).filter(|c| StopTool::of(&c.labels).is_some()) {
         // An engine that does not answer fails the wave.
         if let Ok(Ok(Some(now))) = clients.engine().map(|engine| engine.inspect(&container.id))
-            && let Ok(Some(_)) = suspended_by(clients, &now, &observation.record.stopped)
+            && let Ok(Some(_)) = suspended_by(clients, facts, &now, &observation.record.stopped)
         {
             return false;
         }
     }
-    clients.own_stops.borrow_mut().extend(observation.ids_of(&key));
+    for id in observation.ids_of(&key) {
+        facts.add_own_stop(&id);
+    }
     true
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::remove::stop_and_remove;
+use crate::context::Context;
 use crate::observe::condition::KILLED;
 use renew_base::problem::{Cause, Problem};
 use renew_clients::connections::Clients;
@@ -29,17 +30,17 @@ const OWNER_GRACE: Duration = Duration::from_secs(60);
 /// # Errors
 /// When the engine refuses or does not answer.
 pub fn stop(
-    clients: &Clients<'_>,
+    cx: &Context<'_>,
     record: &mut Record,
     containers: &[Container],
     unchanged_owners: &BTreeSet<ServiceKey>,
 ) -> Result<Vec<Problem>, Problem> {
-    let (engine, mut warnings) = (clients.engine()?, Vec::new());
+    let (engine, mut warnings) = (cx.clients.engine()?, Vec::new());
     for container in containers {
         let key = container.key();
         let least = if unchanged_owners.contains(&key) { OWNER_GRACE } else { Duration::ZERO };
         let grace = grace(record, &key).max(least);
-        clients.own_stops.borrow_mut().insert(container.id.0.clone());
+        cx.facts.add_own_stop(&container.id.0);
         engine.stop(&container.id, grace)?;
         let Some(seen) = engine.inspect(&container.id)? else { continue };
         record.stopped.extend(seen.finished_at.map(|at| (container.id.0.clone(), at)));

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::context::pass_facts::PassFacts;
 use crate::observe::condition::{suspended_by, was_stopped_on_purpose};
 use crate::observe::orphans::is_stopped_orphan;
 use crate::observe::stops::Stops;
@@ -23,6 +24,7 @@ use renew_core::state::{Record, StateDir, pause};
 /// stays as it is. So does a container that a person or a tool has stopped on purpose.
 pub fn start_stopped(
     clients: &Clients<'_>,
+    facts: &PassFacts,
     state: &StateDir,
     service: &Service,
 ) -> Result<(), Problem> {
@@ -52,7 +54,7 @@ pub fn start_stopped(
         let no_recorded_stops = BTreeMap::new();
         if !is_finished_one_shot(&container, &details, record.as_ref())
             && is_wanted
-            && suspended_by(clients, &details, &no_recorded_stops)?.is_none()
+            && suspended_by(clients, facts, &details, &no_recorded_stops)?.is_none()
             && vanished::of_container(engine, &container)?.is_empty()
         {
             log::info!("{}: start {} (stopped)", service.name, container.compose_service);
@@ -78,7 +80,12 @@ fn is_finished_one_shot(
 /// Starts the stopped containers of the `services` when a failure of git has kept their runs from
 /// beginning. A service is left alone if its folder has left git, if it is paused, or if it is in
 /// the middle of a change, a snapshot or a restore.
-pub fn start_stopped_without_git(clients: &Clients<'_>, state: &StateDir, services: &[&Service]) {
+pub fn start_stopped_without_git(
+    clients: &Clients<'_>,
+    facts: &PassFacts,
+    state: &StateDir,
+    services: &[&Service],
+) {
     for service in
         services.iter().filter(|it| !it.has_left_git() && state.has_record(it.name.as_str()))
     {
@@ -86,7 +93,7 @@ pub fn start_stopped_without_git(clients: &Clients<'_>, state: &StateDir, servic
         if let Ok(_lock) = state.check().and_then(|()| state.lock(name))
             && matches!(pause::active(state, name, clients.clock.now()), Ok(None))
             && state.record(name).is_ok_and(|it| it.attempts.is_empty() && !it.has_open_stop())
-            && let Err(problem) = start_stopped(clients, state, service)
+            && let Err(problem) = start_stopped(clients, facts, state, service)
         {
             log::warn!("{name}: {problem}");
         }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::launch::Launcher;
+use crate::context::pass_facts::PassFacts;
 use crate::observe::Observation;
 use crate::preflight::handover_sequence::InnerHandover;
 use crate::preflight::overlap::Overlaps;
@@ -31,6 +32,8 @@ use renew_stacks::stack::{Stack, Stacks};
 pub struct Apply<'a> {
     /// The engine, compose and the clock.
     pub clients: &'a Clients<'a>,
+    /// The facts of the pass, which learn of each stop.
+    pub facts: &'a PassFacts,
     /// The service of the configuration.
     pub service: &'a Service,
     /// The stacks of the service.
@@ -228,7 +231,12 @@ pub(super) fn subject(
     let may_have_overlapped = origin == Watched::EarlierRun
         && work.apply.service.for_compose_service(name).update_order == UpdateOrder::StartFirst;
     Some(Subject {
-        setting: work.apply.initial_state.setting(&key, timeout, work.apply.state),
+        setting: work.apply.initial_state.setting(
+            &key,
+            timeout,
+            work.apply.state,
+            work.apply.facts,
+        ),
         origin,
         timeout,
         soak: work.apply.service.verify.soak,

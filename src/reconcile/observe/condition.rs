@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::engine_outage::is_up_since;
+use crate::context::pass_facts::PassFacts;
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, ContainerId, Ending, Inspected, State, ending};
@@ -69,6 +70,7 @@ impl Notes {
 /// Fails if the engine does not answer.
 pub(super) fn state_of(
     clients: &Clients<'_>,
+    facts: &PassFacts,
     desired: &Desired,
     container: &Container,
     record: &Record,
@@ -98,10 +100,10 @@ pub(super) fn state_of(
     {
         // An interrupted run was about to replace the container, or to start it after a snapshot.
         // So its stop is renew's own.
-        clients.own_stops.borrow_mut().insert(id.clone());
+        facts.add_own_stop(id);
     }
     let stop = exited.finished_at.map(|at| (id.clone(), at));
-    if let Some(tool) = suspended_by(clients, &exited, &record.stopped)? {
+    if let Some(tool) = suspended_by(clients, facts, &exited, &record.stopped)? {
         notes.stopped.extend(stop);
         notes.left_down.extend(left_down(&key.service, &exited, Some(tool)));
         return Ok(ContainerState::Suspended(tool));
@@ -160,11 +162,12 @@ pub(super) fn left_down(
 /// Fails if the engine does not answer.
 pub fn suspended_by(
     clients: &Clients<'_>,
+    facts: &PassFacts,
     inspected: &Inspected,
     recorded: &Stops,
 ) -> Result<Option<StopTool>, Problem> {
     let Some(tool) = StopTool::of(&inspected.labels) else { return Ok(None) };
-    if inspected.state != State::Exited || clients.own_stops.borrow().contains(&inspected.id.0) {
+    if inspected.state != State::Exited || facts.is_own_stop(&inspected.id.0) {
         return Ok(None);
     }
     Ok(was_stopped_on_purpose(clients, inspected, recorded)?.then_some(tool))

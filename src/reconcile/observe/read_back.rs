@@ -44,8 +44,9 @@ pub fn differences(
     let mut keys = BTreeSet::new();
     for (path, file) in given_files::of_definition(definition) {
         let differs = match file.supply {
-            Supply::Copied(content) => copy_sha256(cx.clients, container, &path)?
-                .is_some_and(|had| had != sha256(&content)),
+            Supply::Copied(content) => {
+                copy_sha256(cx, container, &path)?.is_some_and(|had| had != sha256(&content))
+            }
             Supply::Mounted(source) if is_from_here && !decrypted.contains(&source) => {
                 let mount = container.mounts.iter().find(|it| clean(&it.destination) == path);
                 mount.is_none_or(|it| real(Path::new(&it.source)) != real(Path::new(&source)))
@@ -62,15 +63,15 @@ pub fn differences(
 /// The hash of what compose has copied to a `path` in a container, if that can be known. The result
 /// is cached, so that one sync asks the engine only once.
 fn copy_sha256(
-    clients: &Clients<'_>,
+    cx: &Context<'_>,
     container: &Container,
     path: &str,
 ) -> Result<Option<String>, Problem> {
-    let place = (container.id.0.clone(), path.to_owned());
-    if let Some(known) = clients.copied_files.borrow().get(&place) {
+    let place = (container.id.clone(), path.to_owned());
+    if let Some(known) = cx.facts.copied_files().get(&place) {
         return Ok(known.clone());
     }
-    let hash = match read(clients, container, path)? {
+    let hash = match read(cx.clients, container, path)? {
         Finding::Content(content) => Some(sha256(&content)),
         Finding::NotYet => return Ok(None),
         Finding::Unknown(why) => {
@@ -78,7 +79,7 @@ fn copy_sha256(
             None
         }
     };
-    clients.copied_files.borrow_mut().insert(place, hash.clone());
+    cx.facts.copied_files().insert(place, hash.clone());
     Ok(hash)
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::syncing::Pass;
 use super::{PassRequest, Restart, Synced};
+use crate::context::pass_facts::PassFacts;
 use crate::report::{Outcome, Report};
 use renew_clients::connections::Clients;
 use renew_core::state::StateDir;
@@ -16,10 +17,11 @@ use renew_stacks::source::download;
 /// If a new commit takes long to download, the first pass goes on without it and only heals, for
 /// example by starting a stopped container. A second pass then deploys the commit.
 pub fn sync(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
-    let mut synced = with_successors(clients, request);
+    let facts = PassFacts::default();
+    let mut synced = with_successors(clients, &facts, request);
     while download::await_end(clients, &StateDir::at(&request.config.state_dir)) {
         clients.awaits_download.set(false);
-        let earlier = std::mem::replace(&mut synced, with_successors(clients, request));
+        let earlier = std::mem::replace(&mut synced, with_successors(clients, &facts, request));
         if let (Synced::Done(earlier), Synced::Done(report)) = (earlier, &mut synced) {
             carry_over_healed(earlier, report);
         }
@@ -47,18 +49,18 @@ struct Driven<'a> {
 }
 
 impl<'a> Driven<'a> {
-    fn new(request: PassRequest<'a>) -> Driven<'a> {
-        Driven { request, pass: Pass::default(), end: Err(Duration::ZERO) }
+    fn new(request: PassRequest<'a>, facts: &PassFacts) -> Driven<'a> {
+        Driven { request, pass: Pass::knowing(facts), end: Err(Duration::ZERO) }
     }
 }
 
 /// Carries out one pass. If a run of it gives way to a newer commit, that service gets a further pass
 /// at once, beside the runs that go on.
-fn with_successors(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
+fn with_successors(clients: &Clients<'_>, facts: &PassFacts, request: &PassRequest<'_>) -> Synced {
     let (config, clock) = (request.config, clients.clock);
     let copy = |services, restart| {
         let (moved, round) = (Arc::clone(&request.moved), request.round.clone());
-        Driven::new(PassRequest { config, services, restart, moved, round })
+        Driven::new(PassRequest { config, services, restart, moved, round }, facts)
     };
     let mut passes = vec![copy(request.services.clone(), request.restart)];
     loop {
@@ -68,7 +70,7 @@ fn with_successors(clients: &Clients<'_>, request: &PassRequest<'_>) -> Synced {
             clock.sleep(pause);
         }
         next.end = next.pass.advance(clients, &next.request).map_err(|wakeup| wakeup.at);
-        let overtaken = clients.successors.take();
+        let overtaken = facts.take_overtaken();
         let overtaken = overtaken.iter().filter_map(|name| config.service(name));
         passes.extend(overtaken.map(|service| copy(vec![service], Restart::Done)));
     }

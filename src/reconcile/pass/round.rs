@@ -33,6 +33,7 @@ use std::time::Duration;
 use chrono::{DateTime, Local, Utc};
 
 use crate::context::Context;
+use crate::context::pass_facts::PassFacts;
 use crate::report::Report;
 use crate::run::Run;
 use renew_base::problem::Problem;
@@ -167,12 +168,13 @@ impl Round {
     pub(super) fn try_run(
         &self,
         clients: &Clients<'_>,
+        facts: &PassFacts,
         config: &Config,
         service: &Service,
     ) -> Resumable<Option<Report>> {
         let Some(poll) = self.poll_for(clients, config, service) else { return Ok(None) };
         self.give_way(clients, service)?;
-        Ok(self.run_on(&poll, clients, config, service))
+        Ok(self.run_on(&poll, clients, facts, config, service))
     }
 
     /// Makes a requested pass wait while the services that the last fetch has touched go first,
@@ -242,6 +244,7 @@ impl Round {
         &self,
         poll: &RepositoryPoll,
         clients: &Clients<'_>,
+        facts: &PassFacts,
         config: &Config,
         service: &Service,
     ) -> Option<Report> {
@@ -254,7 +257,7 @@ impl Round {
         let compose = poll.compose.with_exec(&sharing.no_programs);
         let ownership = poll.ownership.narrowed_to(name);
         let worktree = Worktree::read_only(clients, config, &state, &git, &poll.choice, ownership);
-        let mut cx = Context::new(worktree, &compose);
+        let mut cx = Context::new(worktree, &compose, facts);
         cx.head.clone_from(&poll.head);
         cx.directories.get_or_init(|| Arc::clone(&poll.directories));
         cx.resolver.memory.unchanged.get_or_init(|| Arc::clone(&poll.unchanged));

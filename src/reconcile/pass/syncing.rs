@@ -34,6 +34,7 @@ use super::{
     stopped, unrecorded,
 };
 use crate::apply::without_plan;
+use crate::context::pass_facts::PassFacts;
 use crate::context::{Context, ContextMemory};
 use crate::record::publish;
 use crate::report::Report;
@@ -73,6 +74,8 @@ pub struct Pass {
     other_run: LockWait,
     /// The progress of the wait for the helper that replaces renew's container.
     helper: LockWait,
+    /// What its runs have done to containers, and found out about them.
+    facts: PassFacts,
 }
 
 /// The state of a pass between two turns.
@@ -118,6 +121,11 @@ fn publish_poll(
 }
 
 impl Pass {
+    /// A pass that goes on with the `facts` of others.
+    pub(super) fn knowing(facts: &PassFacts) -> Pass {
+        Pass { facts: facts.clone(), ..Pass::default() }
+    }
+
     /// Works until the pass ends or has to wait.
     ///
     /// # Errors
@@ -177,6 +185,7 @@ impl Pass {
                 {
                     without_plan::start_stopped_without_git(
                         clients,
+                        &self.facts,
                         &StateDir::at(&request.config.state_dir),
                         &request.services,
                     );
@@ -217,7 +226,7 @@ impl Pass {
         helper::await_verdict(clients, request.config, &mut self.helper)?;
         self.await_other_run(clients, request)?;
         if let (Some(round), [service]) = (&request.round, &request.services[..])
-            && let Some(report) = round.try_run(clients, request.config, service)?
+            && let Some(report) = round.try_run(clients, &self.facts, request.config, service)?
         {
             return Ok(Synced::Done(report));
         }
@@ -314,7 +323,7 @@ impl Pass {
                 (Worktree::new(clients, config, &state, &git, Some(repository), &fallback), false)
             }
         };
-        let mut cx = Context::new(worktree, &compose);
+        let mut cx = Context::new(worktree, &compose, &self.facts);
         // Find the cached compose models that are still valid, and store that while the lock is
         // held.
         reuse::unchanged(&cx.resolver, Some(&lock));
@@ -395,7 +404,7 @@ impl Pass {
         let mut worktree =
             Worktree::read_only(clients, config, &state, &git, &choice, Ownership::default());
         worktree.repository = Some(repository(clients, request, &git, &child_record));
-        self.run(Context::new(worktree, &compose).recall(memory), request, running)
+        self.run(Context::new(worktree, &compose, &self.facts).recall(memory), request, running)
     }
 
     /// Returns true if the configuration of this pass is outdated, or another pass has changed the

@@ -472,6 +472,7 @@ fn applier<'a>(
 ) -> Apply<'a> {
     Apply {
         clients: scope.cx.clients,
+        facts: &scope.cx.facts,
         service: scope.service,
         stacks: plan.target.effective_stacks(),
         desired: plan.target.effective(),

@@ -19,6 +19,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::meter::{Meter, Reading};
+use crate::context::pass_facts::PassFacts;
 use renew_base::problem::Problem;
 use renew_base::sys::net::ports::peers::called;
 use renew_clients::connections::Clients;
@@ -48,7 +49,7 @@ impl Idleness {
     ///
     /// # Errors
     /// Fails if the engine does not answer.
-    pub fn read(&mut self, clients: &Clients<'_>) -> Result<(), Problem> {
+    pub fn read(&mut self, clients: &Clients<'_>, facts: &PassFacts) -> Result<(), Problem> {
         let mut readings = Reading::of(clients, self.meters.keys())?;
         self.read_at = clients.clock.now();
         for (id, (mut meter, mut idle_since)) in mem::take(&mut self.meters) {
@@ -60,7 +61,7 @@ impl Idleness {
             }
             // The soak reads this set, to learn which containers were found idle.
             if last.at >= idle_since + WINDOW {
-                clients.found_idle.borrow_mut().insert(id.clone());
+                facts.add_idle(&id);
             }
             if is_at_work || last.at >= meter.began() + WINDOW {
                 meter = Meter::since(id.clone(), last);

@@ -32,6 +32,7 @@ use super::idleness::working_for;
 use super::listing::Listing;
 use super::readiness::{self, ReadinessHistory};
 use super::undeclared_needs::Caller;
+use crate::context::pass_facts::PassFacts;
 use crate::observe::condition::was_stopped_on_purpose;
 use crate::observe::health::crash_loop::{USUAL_SOAK, exits, is_loop};
 use crate::observe::health::waived_checks::hide_waived_check;
@@ -74,6 +75,8 @@ pub struct Setting {
     pub checks: Checks,
     /// The state directory. The records in it know on which ports the neighbours have listened.
     state: StateDir,
+    /// The facts of the pass, which know the neighbours that renew itself has stopped.
+    facts: PassFacts,
 }
 
 impl Setting {
@@ -86,6 +89,7 @@ impl Setting {
         times: ChangeTimes,
         checks: Checks,
         state: &StateDir,
+        facts: &PassFacts,
     ) -> Setting {
         let mut relations: BTreeMap<_, _> =
             changed.map(|other| (other.clone(), Relation::ChangedToo)).into_map();
@@ -95,8 +99,16 @@ impl Setting {
         ] {
             relations.extend(others.into_iter().map(|other| (other, relation)));
         }
-        let state = state.clone();
-        Setting { key: key.clone(), relations, unverified: BTreeSet::new(), times, checks, state }
+        let (state, facts) = (state.clone(), facts.clone());
+        Setting {
+            key: key.clone(),
+            relations,
+            unverified: BTreeSet::new(),
+            times,
+            checks,
+            state,
+            facts,
+        }
     }
 
     /// The relation to another compose service.
@@ -137,7 +149,7 @@ impl Neighbours {
             return Ok(Neighbours { list: Vec::new(), times: setting.times });
         }
         if let Some(history) = &mut history {
-            history.idleness.read(clients)?;
+            history.idleness.read(clients, &setting.facts)?;
         }
         let (engine, now) = (clients.engine()?, clients.clock.now());
         let signalled = signal_times(engine, setting.times.changed.min(now), now)?;
@@ -309,7 +321,7 @@ impl Poll<'_> {
     }
 
     fn was_own_stop(&self, container: &Container) -> bool {
-        self.clients.own_stops.borrow().contains(&container.id.0)
+        self.setting.facts.is_own_stop(&container.id.0)
     }
 }
 

@@ -10,6 +10,7 @@ use chrono::{DateTime, Utc};
 
 use super::idleness::Idleness;
 use super::listing::Listing;
+use crate::context::pass_facts::PassFacts;
 use crate::observe::listeners::{self, provider_of};
 use renew_base::problem::Problem;
 use renew_base::sys::net::ports::inside::tcp_ports;
@@ -115,9 +116,10 @@ impl DatabaseWatch {
     pub fn poll(
         &mut self,
         clients: &Clients<'_>,
+        facts: &PassFacts,
         databases: &[Inspected],
     ) -> Result<bool, Problem> {
-        self.0.read(clients)?;
+        self.0.read(clients, facts)?;
         let mut are_ready = true;
         for seen in databases {
             are_ready &= match seen.health {

@@ -12,6 +12,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::neighbours::Setting;
 use super::ports::OwedPorts;
+use crate::context::pass_facts::PassFacts;
 use crate::observe::health::crash_loop::{exits, is_loop};
 use crate::observe::health::waived_checks::hide_waived_check;
 use crate::observe::{Observation, listeners};
@@ -176,7 +177,13 @@ impl InitialState {
     }
 
     /// The relations and times by which the neighbours of a compose service are judged.
-    pub fn setting(&self, key: &ServiceKey, timeout: Duration, state: &StateDir) -> Setting {
+    pub fn setting(
+        &self,
+        key: &ServiceKey,
+        timeout: Duration,
+        state: &StateDir,
+        facts: &PassFacts,
+    ) -> Setting {
         let timeout = TimeDelta::from_std(timeout).unwrap_or(TimeDelta::MAX);
         let (changed, well_since) = self.times(key);
         let times = ChangeTimes { changed, well_since, timeout };
@@ -187,6 +194,7 @@ impl InitialState {
             times,
             self.checks.clone(),
             state,
+            facts,
         )
     }
 }

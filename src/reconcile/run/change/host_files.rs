@@ -233,7 +233,7 @@ fn stop(
         let name = &container.compose_service;
         log::info!(target: STEP_LOG, "{}: stop {name} (it writes a tracked file)", scope.name());
     }
-    let warnings = vacate::stop(scope.cx.clients, record, &stopping, &Keys::new())?;
+    let warnings = vacate::stop(scope.cx, record, &stopping, &Keys::new())?;
     warnings.into_iter().for_each(|it| report.warn(it));
     scope.cx.worktree.diff().forget_written();
     // A compose service that was to stay as it is has to start again.

@@ -124,8 +124,7 @@ pub fn with_data(
     // gives a warning.
     let of_release =
         stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
-    let kills =
-        vacate::stop(cx.clients, record, &stopping, &(&ties.owners(&places) & &of_release))?;
+    let kills = vacate::stop(cx, record, &stopping, &(&ties.owners(&places) & &of_release))?;
     kills.into_iter().for_each(|it| report.warn(it));
     // This exchanges the data with the snapshot, by the same path as in the run after a kill.
     data_record::resume(scope, record)?;

@@ -197,7 +197,7 @@ fn stop(
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());
     // An owner that keeps its version gets extra time to stop.
     let unchanged_owners = &ties.owners(&snapshot.group.places) - &snapshot.changed;
-    vacate::stop(scope.cx.clients, record, stopping, &unchanged_owners)?
+    vacate::stop(scope.cx, record, stopping, &unchanged_owners)?
         .into_iter()
         .for_each(|it| report.warn(it));
     record.store()

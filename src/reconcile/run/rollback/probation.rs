@@ -367,8 +367,15 @@ impl Review<'_> {
             definition.is_some_and(|own| hosts.are_in_definition(own))
         };
         let checks = self.record.pending.baseline.checks.clone();
-        let mut setting =
-            Setting::new(key, &self.dependencies(), changed.iter(), self.times, checks, &cx.state);
+        let mut setting = Setting::new(
+            key,
+            &self.dependencies(),
+            changed.iter(),
+            self.times,
+            checks,
+            &cx.state,
+            &cx.facts,
+        );
         // An application may exit only now because its database, which changed with it, was slow.
         // So what it needs of the change is marked as possibly still starting. That
         // does not excuse a failing health check.

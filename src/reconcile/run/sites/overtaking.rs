@@ -183,7 +183,10 @@ pub fn hand_over(scope: RunScope<'_>, overtaker: &Overtaker) -> Problem {
     let what = match overtaker {
         Overtaker::Rollback => "`renew rollback`".to_owned(),
         Overtaker::Commit(commit) => {
-            scope.cx.clients.ask_for_successor(scope.name());
+            // The newer commit needs a pass of its own, which fetches anew.
+            if !scope.cx.clients.ask_daemon_for_run(scope.name()) {
+                scope.cx.facts.add_overtaken(scope.name());
+            }
             format!("the newer commit {}", short(commit))
         }
     };

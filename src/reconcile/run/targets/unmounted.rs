@@ -178,7 +178,7 @@ fn databases_in(
     known: BTreeSet<Database>,
 ) -> Result<BTreeSet<Database>, Problem> {
     let clients = scope.cx.clients;
-    let (mut searches, now) = (clients.searches.borrow_mut(), clients.clock.monotonic());
+    let (mut searches, now) = (scope.cx.facts.searches(), clients.clock.monotonic());
     let is_outdated =
         |it: &Search| it.failure.is_none() && now.saturating_sub(it.began) > SEARCH_AGE_MAX;
     if searches.get(&container.id).is_none_or(is_outdated) {

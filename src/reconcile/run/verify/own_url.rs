@@ -195,7 +195,12 @@ impl UrlCheck {
     ) -> Result<Verdict, Problem> {
         let clients = scope.cx.clients;
         for key in &self.changed {
-            let setting = applied.initial_state.setting(key, self.verify_timeout, &scope.cx.state);
+            let setting = applied.initial_state.setting(
+                key,
+                self.verify_timeout,
+                &scope.cx.state,
+                &scope.cx.facts,
+            );
             if let Some(container) = plan.observation.containers_of(key).next()
                 && let Some(inspected) = clients.engine()?.inspect(&container.id)?
                 && let Some(neighbour) = Neighbours::of(clients, &inspected, &setting)?.stopped()
@@ -232,7 +237,9 @@ impl UrlCheck {
             hide_waived_check(&applied.initial_state.checks, &container.key(), &mut database);
             containers.push(database);
         }
-        if containers.is_empty() || self.database_watch.poll(clients, &containers)? {
+        if containers.is_empty()
+            || self.database_watch.poll(clients, &scope.cx.facts, &containers)?
+        {
             return Ok(());
         }
         if clients.clock.monotonic() - self.asking_since < self.verify_timeout.max(DATABASE_TIME) {

@@ -144,7 +144,7 @@ fn all_go_back(
     let clients = scope.cx.clients;
     for container in watched.iter().flat_map(|key| plan.observation.containers_of(key)) {
         if !written_by(container).is_empty()
-            && !clients.found_idle.borrow().contains(&container.id)
+            && !scope.cx.facts.was_idle(&container.id)
             && !clients.engine()?.inspect(&container.id)?.is_some_and(|seen| seen.is_healthy())
         {
             return Ok(false);
@@ -203,7 +203,7 @@ fn subject(scope: RunScope<'_>, plan: &Plan, applied: &Applied, key: &ServiceKey
     let declared = plan.target.effective().service(key);
     let timeout = scope.service.verify.timeout;
     Subject {
-        setting: applied.initial_state.setting(key, timeout, &scope.cx.state),
+        setting: applied.initial_state.setting(key, timeout, &scope.cx.state, &scope.cx.facts),
         origin: if applied.action(key).is_some() { Watched::ThisRun } else { Watched::EarlierRun },
         timeout,
         soak: scope.service.verify.soak,
