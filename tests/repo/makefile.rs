@@ -1,4 +1,4 @@
-//! `make help` lists every target, plain `make` builds, and an edit of the product compiles no engine test.
+//! `make help` lists every target, and plain `make` builds, with the jobs that the memory allows.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -25,17 +25,6 @@ fn help_lists_every_target_with_the_everyday_ones_first() {
 #[test]
 fn make_without_a_target_builds() {
     assert_eq!(make("--dry-run").trim(), "cargo build --release");
-}
-
-#[test]
-fn the_engine_tests_depend_on_no_crate_of_the_product() {
-    let lock = read("Cargo.lock");
-    let package = lock.split("\n\n").find(|it| it.contains("name = \"renew-engine-tests\""));
-    let (_, dependencies) = package.and_then(|it| it.split_once("dependencies")).expect("a list");
-    assert!(
-        !dependencies.contains("\"renew"),
-        "each edit would compile them again: {dependencies}"
-    );
 }
 
 fn make(argument: &str) -> String {

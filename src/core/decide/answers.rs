@@ -2,7 +2,7 @@
 
 use super::effective_version::Why;
 use super::next_command::NextCommand;
-use crate::named_enum;
+use crate::decide::named::named_enum;
 
 named_enum! {
     /// A compose service against the newest commit. Of several, the first one stands for all.

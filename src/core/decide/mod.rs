@@ -8,7 +8,7 @@ pub mod effective_version;
 pub mod failure;
 pub mod gate;
 pub mod handover;
-mod named;
+pub mod named;
 pub mod needs;
 pub mod next_command;
 pub mod outcome;

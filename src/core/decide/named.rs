@@ -36,3 +36,5 @@ macro_rules! named_enum {
         }
     };
 }
+
+pub use named_enum;

@@ -1,6 +1,6 @@
 //! The commands that let a service go on, each after another kind of standstill, and the words for them.
 
-use crate::named_enum;
+use crate::decide::named::named_enum;
 
 named_enum! {
     /// A command that ends a standstill.

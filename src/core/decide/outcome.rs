@@ -1,6 +1,6 @@
 //! The result of a run and the decision of its quorum gate. Plain values.
 
-use crate::named_enum;
+use crate::decide::named::named_enum;
 
 named_enum! {
     /// The result of a run.

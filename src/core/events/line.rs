@@ -4,8 +4,8 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Config, NotifyOn};
+use crate::decide::named::named_enum;
 use crate::decide::outcome::Outcome;
-use crate::named_enum;
 use crate::state::StoredKey;
 use crate::state::history::HistoryEntry;
 use renew_base::problem::Cause;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::named_enum;
+use crate::decide::named::named_enum;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
 use renew_base::problem::Problem;

@@ -7,8 +7,8 @@ use chrono::{DateTime, Utc};
 
 use super::exposition::Exposition;
 use renew_core::config::Config;
+use renew_core::decide::named::named_enum;
 use renew_core::decide::outcome::Outcome;
-use renew_core::named_enum;
 
 named_enum! {
     /// The fate of a webhook delivery, or of another request that the listener refused.

@@ -3,8 +3,8 @@
 use super::gist::Gist;
 use super::key::ServiceKey;
 use super::policy::Builder;
+use crate::decide::named::named_enum;
 use crate::decide::version::VersionChange;
-use crate::named_enum;
 
 /// One decision about one compose service.
 #[derive(Debug, Clone, PartialEq, Eq)]

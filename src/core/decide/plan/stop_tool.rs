@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::named_enum;
+use crate::decide::named::named_enum;
 
 named_enum! {
     /// A tool whose stops are respected under any `heal`.
