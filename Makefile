@@ -22,10 +22,10 @@ tier = RENEW_TIERS=$1 $(CARGO_TEST) $(call runner,in-tiers) --test engine --
 
 ### Every day
 
-## Builds target/release/renew, as plain `make` does.
+## Builds target/release/renew, as plain `make` does, with as many jobs as the memory allows.
 ## Add --locked or the like with CARGO_FLAGS, here and in the tests.
 build:
-	cargo build --release $(CARGO_FLAGS)
+	CARGO_BUILD_JOBS=$(shell scripts/build-jobs) cargo build --release $(CARGO_FLAGS)
 
 ## Shows a takeover and rollbacks. KEEP=1 keeps its repository and containers.
 demo:

@@ -20,6 +20,8 @@ pub(super) const BUILD_BYTES: u64 = 1536 << 20;
 const BUILD_TIMEOUT: Duration = Duration::from_hours(1);
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
 const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+/// Prints the number of jobs for which the memory is enough.
+const JOBS_SCRIPT: &str = include_str!("../../scripts/build-jobs");
 
 /// Checks that cargo and rustc run, and returns the version of Rust.
 ///
@@ -56,9 +58,12 @@ pub(super) fn build(
     // The build has a home of its own, but the operator's mirrors and proxies still apply.
     let linked = Files::OWN.link(&cargo_home().join("config.toml"), &scratch.join("config.toml"));
     linked.map_err(|cause| failed(cause.to_string()))?;
+    let jobs = exec.run(&tool("sh", VERSION_TIMEOUT).args(["-c", JOBS_SCRIPT]));
+    let jobs = jobs.map_err(|error| failed(error.to_string()))?.text();
     let job = tool("nice", BUILD_TIMEOUT)
         .args(["-n", "19", "cargo", "install", "--locked", "--git", &url, "--tag", &tag, "--root"])
         .arg(scratch)
+        .env("CARGO_BUILD_JOBS", jobs.trim())
         .env("CARGO_HOME", scratch)
         .env("CARGO_TARGET_DIR", scratch.join("target"))
         .env("CARGO_NET_GIT_FETCH_WITH_CLI", "true")

@@ -1,6 +1,7 @@
 //! `make help` lists every target, and plain `make` builds, with the jobs that the memory allows.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::process::Command;
 
 use crate::docs::{read, root};
@@ -24,7 +25,40 @@ fn help_lists_every_target_with_the_everyday_ones_first() {
 
 #[test]
 fn make_without_a_target_builds() {
-    assert_eq!(make("--dry-run").trim(), "cargo build --release");
+    let command = make("--dry-run");
+    let (jobs, cargo) = command.trim().split_once(' ').expect("a variable and a command");
+    assert!(jobs.starts_with("CARGO_BUILD_JOBS=") && cargo == "cargo build --release", "{command}");
+}
+
+#[test]
+fn the_jobs_of_a_build_fit_the_lowest_limit_of_memory() {
+    const LITTLE: &str = "1500000000";
+    // `nproc` gives way to this variable.
+    let eight_cores = ("OMP_NUM_THREADS", "8");
+    for (available_kib, cgroup, limits, expected) in [
+        ("64000000", "0::/", &[][..], "8"),
+        ("4000000", "0::/", &[], "3"),
+        ("400000", "0::/", &[], "1"),
+        ("unknown", "0::/", &[], "1"),
+        ("64000000", "0::/", &[("memory.max", LITTLE)], "1"),
+        ("64000000", "0::/a/b c", &[("a/b c/memory.max", "max"), ("a/memory.max", LITTLE)], "1"),
+        ("64000000", "0::/a", &[("a/memory.high", "2700000000"), ("b/memory.max", LITTLE)], "2"),
+        ("64000000", "4:memory:/a\n0::/", &[("memory/a/memory.limit_in_bytes", LITTLE)], "1"),
+    ] {
+        let host = tempfile::tempdir().expect("a folder");
+        let write = |name: &str, text: &str| {
+            let path = host.path().join(name);
+            fs::create_dir_all(path.parent().expect("a parent")).expect("folders");
+            fs::write(path, format!("{text}\n")).expect("a file");
+        };
+        write("proc/meminfo", &format!("MemAvailable: {available_kib} kB"));
+        write("proc/self/cgroup", cgroup);
+        limits.iter().for_each(|(file, limit)| write(&format!("sys/fs/cgroup/{file}"), limit));
+        let mut script = Command::new(root().join("scripts/build-jobs"));
+        script.arg(host.path()).env_remove("CARGO_BUILD_JOBS").envs([eight_cores]);
+        let printed = script.output().expect("a shell").stdout;
+        assert_eq!(printed.trim_ascii(), expected.as_bytes(), "{available_kib} {limits:?}");
+    }
 }
 
 fn make(argument: &str) -> String {
