@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use log::Level;
 
 use crate::status::time::localize;
-use renew_base::problem::STAYS_UNHEALTHY;
+use renew_base::problem::Cause;
 use renew_base::sys::threads::mutex::locked;
 use renew_core::decide::repeat::is_due;
 use renew_core::events::{self, EventLevel, EventLine, EventName, Novelty};
@@ -43,7 +43,7 @@ impl LogLines {
             text = format!("{text}; {}", event.resolution);
         }
         let mut key = event.service.clone().unwrap_or_else(|| format!("~{}", event.reason));
-        key.extend(STAYS_UNHEALTHY.is(&event.reason).then_some("/health"));
+        key.extend((Cause::from_key(&event.reason) == Cause::StaysUnhealthy).then_some("/health"));
         if event.is(EventName::Recovered) {
             self.0.remove(&key);
         }

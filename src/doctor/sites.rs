@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::finding::{DEADLINE, Finding, Host};
-use renew_base::problem::{Problem, SITE_SILENT, SITE_UNCHECKED};
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::threads::overlap::side_by_side;
 use renew_clients::docker::engine::State;
 use renew_core::decide::proxy_programs::{self, Lookup};
@@ -54,7 +54,7 @@ fn judge(proxies: &Proxies, named: &StackSite, asked: &Asked<'_>) -> Result<Stri
         let message = format!(
             "no proxy for {site}: no running container has port {ports}, so it is not asked"
         );
-        return Err(Problem::setup(SITE_SILENT.cause(), message, PUBLISH));
+        return Err(Problem::setup(Cause::SiteSilent, message, PUBLISH));
     };
     let (proxy, port) = (&endpoint.proxy.name, endpoint.origin.port());
     let mut networks = proxies.servers_of(named).flat_map(|it| &it.networks);
@@ -69,11 +69,11 @@ fn judge(proxies: &Proxies, named: &StackSite, asked: &Asked<'_>) -> Result<Stri
              site ({reply})"
         );
         let advice = format!("give the app and its proxy a common network, or {PUBLISH}");
-        return Err(Problem::setup(SITE_UNCHECKED.cause(), message, advice));
+        return Err(Problem::setup(Cause::SiteUnchecked, message, advice));
     }
     if asked.status.is_none() {
         return Err(Problem::setup(
-            SITE_SILENT.cause(),
+            Cause::SiteSilent,
             format!("{site} does not answer ({reply}), so no change is held to it"),
             "check its route, or list an address that answers under `sites` in x-renew",
         ));
@@ -81,7 +81,7 @@ fn judge(proxies: &Proxies, named: &StackSite, asked: &Asked<'_>) -> Result<Stri
     let answer = format!("{site} answers through {proxy} on port {port} ({reply})");
     let Some(screen) = reply.screen() else { return Ok(format!("{answer}, and is protected")) };
     let message = format!("{answer}, but the app behind may be unchecked");
-    Err(Problem::setup(SITE_UNCHECKED.cause(), message, way_past(screen)))
+    Err(Problem::setup(Cause::SiteUnchecked, message, way_past(screen)))
 }
 
 fn way_past(screen: Screen) -> &'static str {
@@ -133,7 +133,7 @@ fn unseen(Host { clients, .. }: Host<'_>) -> Option<Problem> {
     let names = BTreeSet::from_iter(proxies.listeners().chain(by_image).map(|it| &*it.name));
     let names = Some(Vec::from_iter(names).join(", ")).filter(|all| !all.is_empty())?;
     Some(Problem::setup(
-        SITE_UNCHECKED.cause(),
+        Cause::SiteUnchecked,
         format!("{names} seems to be a proxy, but no site is known, so verify.sites protects none"),
         "list the sites of each stack under `sites` in its x-renew; see docs/proxy.md",
     ))

@@ -16,7 +16,7 @@ pub mod task;
 
 use std::time::Duration;
 
-use renew_base::problem::{HELPER_AT_WORK, HELPER_FAILED, Problem, Trouble};
+use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::sys::container::{self, ComposeOrigin};
 use renew_clients::connections::{Clients, Urgency};
 use renew_clients::docker::engine::{ContainerId, State, create_helper, log_tail, remove_helper};
@@ -184,12 +184,12 @@ fn at_work(request: &HelperRequest) -> Problem {
 /// The end of a run that leaves renew's own stack to the helper.
 pub fn skip(why: &str) -> Problem {
     let message = format!("this is renew's own stack: {why}");
-    Problem::new(Trouble::Busy, HELPER_AT_WORK.cause(), message, "`renew wait` follows the change")
+    Problem::new(Trouble::Busy, Cause::HelperAtWork, message, "`renew wait` follows the change")
 }
 
 fn failure(state: &StateDir, how: &str) -> Problem {
     let message = format!("the helper that updates renew's container {how}");
     let resolution =
         format!("read {}; `renew sync` tries again at once", log_path(state).display());
-    Problem::engine(HELPER_FAILED.cause(), message, resolution)
+    Problem::engine(Cause::HelperFailed, message, resolution)
 }

@@ -13,7 +13,7 @@ use chrono::{DateTime, Utc};
 pub use renew_core::decide::outcome::{Gate, Outcome};
 
 use renew_base::maps::IntoMap;
-use renew_base::problem::{Cause, HELPER_AT_WORK, Problem, Trouble, WAIT_ENDED};
+use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::secrets::hide;
 use renew_clients::connections::{Clients, LookupFailure};
 use renew_clients::lease::SlotOutlook;
@@ -274,7 +274,7 @@ impl ServiceReport {
 
     /// Returns true if the run has left its work to the helper, to a rollback or to a newer commit.
     pub fn has_delegated_work(&self) -> bool {
-        let causes = [HELPER_AT_WORK.cause(), WAIT_ENDED.cause()];
+        let causes = [Cause::HelperAtWork, Cause::WaitEnded];
         self.error.as_ref().is_some_and(|error| causes.contains(&error.cause))
     }
 

@@ -14,7 +14,7 @@ use super::pushed::PushStatus;
 use super::self_update::UpdateStatus;
 use super::service::ServiceStatus;
 use super::{leases, runner, unmanaged};
-use renew_base::problem::{Cause, MEND_DISK, Problem, STAYS_UNHEALTHY, free_space};
+use renew_base::problem::{Cause, MEND_DISK, Problem, free_space};
 use renew_base::sys::disk::fs::is_full;
 use renew_base::sys::disk::mount_table::is_read_only;
 use renew_base::sys::process::child_record::ChildRecord;
@@ -112,7 +112,7 @@ impl<'c> HostScan<'c> {
         for service in config.here() {
             let stored = self.readable(ServiceStatus::read(&state, service, head.clone(), now));
             let Some(mut stored) = stored else { continue };
-            if !config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {
+            if !config.acknowledges(Some(service), &Cause::StaysUnhealthy) {
                 let concern = Concern::of_health(&stored.name);
                 stored.unhealthy = open.iter().find(|it| it.concern == concern).cloned();
             }

@@ -4,17 +4,12 @@
 mod cause;
 mod consequences;
 pub mod foreign;
-mod later_causes;
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 
 pub use cause::{Blame, Cause, Owner, Retry};
-pub use later_causes::{
-    FILE_NOT_RESTORED, FILE_SET_BACK, HELPER_AT_WORK, HELPER_FAILED, ROUTER_TAKEN, SITE_CHANGED,
-    SITE_LOST, SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY, WAIT_ENDED,
-};
 
 use crate::secrets::hide;
 use crate::text::normalize::normalize;

@@ -23,7 +23,7 @@ use crate::state::events::event_summary::{Concern, OpenProblem};
 use crate::state::events::reported::ReportedProblem;
 use crate::state::history::{HistoryEntry, UncheckedImage};
 use deferral::deferral;
-use renew_base::problem::{Cause, Owner, Problem, SITE_LOST};
+use renew_base::problem::{Cause, Owner, Problem};
 use renew_base::secrets::hide;
 
 /// Time for which the repository or a registry may be unusable before that counts as stale. Most
@@ -197,7 +197,7 @@ impl<'a> News<'a> {
 
     /// Gives the `change` of a run to its first line, and makes one if there is none.
     fn attach(&mut self, run: &RunEvent<'_>, change: &HistoryEntry) {
-        let lost = run.problem.as_ref().filter(|it| SITE_LOST.is(&it.reason));
+        let lost = run.problem.as_ref().filter(|it| Cause::from_key(&it.reason) == Cause::SiteLost);
         match lost {
             _ if !self.lines.is_empty() => {}
             // A site that is known to be lost has not failed this change, so that gets its notice.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::sites::Site;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
-use renew_base::problem::{Problem, SITE_LOST};
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
 use renew_base::text::list::join_first;
 pub use site::{ASK_AGAIN, Answer, Heard, KnownSite, LastReply, Loss, Place, Touch};
@@ -115,7 +115,7 @@ pub fn problem<'s>(
         if is_of_change { "push a fix" } else { "look at the logs of the app and its proxy" };
     advice.push(format!("or {mend}; renew keeps asking; {accept} if a site is meant to be gone"));
     let advice = advice.join("; ");
-    Some(Problem::engine(SITE_LOST.cause(), message, advice.trim_start_matches("or ")))
+    Some(Problem::engine(Cause::SiteLost, message, advice.trim_start_matches("or ")))
 }
 
 #[cfg(test)]

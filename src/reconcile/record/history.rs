@@ -16,10 +16,7 @@ use crate::context::Context;
 use crate::observe::images::local_image::claims_of;
 use crate::report::{Baseline, LostSites, Order, Outcome, Remarks, ServiceReport};
 use renew_base::maps::IntoMap;
-use renew_base::problem::{
-    Cause, FILE_NOT_RESTORED, FILE_SET_BACK, ROUTER_TAKEN, SITE_CHANGED, SITE_SILENT,
-    SITE_UNCHECKED, Trouble,
-};
+use renew_base::problem::{Cause, Trouble};
 use renew_base::secrets::hide;
 use renew_clients::docker::engine::Container;
 use renew_clients::git::objects::description::is_only_one_since;
@@ -109,7 +106,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         asides: report.wait_report.as_ref().map(|it| it.news.clone()).unwrap_or_default(),
         new_warning: new_warning(cx, report),
         unverified: warnings_of(report, &[Cause::Unchecked]),
-        change_warnings: warnings_of(report, &of_change()),
+        change_warnings: warnings_of(report, OF_CHANGE),
         has_dropped_site: report.lost_sites() == LostSites::Dropped,
         site_recovered_at: report.condition.as_ref().and_then(|it| it.site_recovered_at),
         runs_now,
@@ -147,11 +144,16 @@ fn warnings_of(report: &ServiceReport, causes: &[Cause]) -> Vec<String> {
 }
 
 /// The causes of the warnings that join the notice of a change or a rollback.
-fn of_change() -> Vec<Cause> {
-    let others =
-        [SITE_SILENT, SITE_UNCHECKED, SITE_CHANGED, ROUTER_TAKEN, FILE_NOT_RESTORED, FILE_SET_BACK];
-    [&[Cause::SnapshotSkipped, Cause::DataStays][..], &others.map(|it| it.cause())].concat()
-}
+const OF_CHANGE: &[Cause] = &[
+    Cause::SnapshotSkipped,
+    Cause::DataStays,
+    Cause::SiteSilent,
+    Cause::SiteUnchecked,
+    Cause::SiteChanged,
+    Cause::RouterTaken,
+    Cause::FileNotRestored,
+    Cause::FileSetBack,
+];
 
 /// Returns true if containers fail although they match git, as when `db` begins to crash a week
 /// after it was deployed. The event must not blame a commit then.

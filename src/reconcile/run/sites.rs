@@ -31,7 +31,7 @@ use crate::sites::logins::Logins;
 use crate::sites::named::{self, Source, StackSite};
 use crate::sites::proxies::{Proxies, ProxyEndpoint, is_on_host};
 use crate::sites::routers;
-use renew_base::problem::{Problem, ROUTER_TAKEN, SITE_UNCHECKED};
+use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::hide;
 use renew_base::sys::threads::overlap::side_by_side;
 use renew_base::text::list::join_first;
@@ -194,7 +194,7 @@ pub fn warn_of_routers(
     actions: &[Action],
     report: &mut ServiceReport,
 ) {
-    if scope.cx.config.acknowledges(Some(scope.service), &ROUTER_TAKEN.cause()) {
+    if scope.cx.config.acknowledges(Some(scope.service), &Cause::RouterTaken) {
         return;
     }
     let is_made = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
@@ -269,7 +269,7 @@ pub fn of_others_where(scope: RunScope<'_>, counts: impl Fn(&Record) -> bool) ->
 /// The warning for a site that has said 429 twice.
 pub fn unchecked(site: &Site) -> Problem {
     let message = format!("{site} is unchecked: its rate limit refuses renew (status 429)");
-    Problem::setup(SITE_UNCHECKED.cause(), message, "list a path without that limit under `sites`")
+    Problem::setup(Cause::SiteUnchecked, message, "list a path without that limit under `sites`")
 }
 
 /// Joins the first few `sites` for the progress of a run, and hides secrets in them.

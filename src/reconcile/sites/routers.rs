@@ -1,7 +1,7 @@
 //! Warns if a stack defines a router of Traefik that a running container of another stack defines
 //! differently. Traefik then drops both, so a copied stack takes the site of its model down.
 
-use renew_base::problem::{Problem, ROUTER_TAKEN};
+use renew_base::problem::{Cause, Problem};
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::plan::ServiceKey;
@@ -43,11 +43,7 @@ pub fn clashes(
             "{} defines the Traefik router {name}, and {} does so differently; Traefik drops both",
             key.service, rival.name
         );
-        warnings.push(Problem::setup(
-            ROUTER_TAKEN.cause(),
-            message,
-            "give one of them another name",
-        ));
+        warnings.push(Problem::setup(Cause::RouterTaken, message, "give one of them another name"));
     }
     Ok(warnings)
 }

@@ -13,7 +13,7 @@ use super::excuses::Surroundings;
 use crate::observe::health::examination::as_listed;
 use crate::observe::last_output::evidence;
 use renew_base::problem::foreign::engine::StatusText;
-use renew_base::problem::{Problem, STAYS_UNHEALTHY};
+use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::{self, SecretScope};
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, Inspected, log_tail};
@@ -78,7 +78,7 @@ impl Poll<'_> {
     /// container is unhealthy, but that is known already or no reason for a notice yet.
     fn at_service(&mut self, service: &Service, record: &Record) -> Result<Checks, Problem> {
         let (name, now) = (service.name.as_str(), self.clients.clock.now());
-        if self.config.acknowledges(Some(service), &STAYS_UNHEALTHY.cause()) {
+        if self.config.acknowledges(Some(service), &Cause::StaysUnhealthy) {
             return Ok(Checks::Acknowledged);
         }
         let mut failing = self.failing(record)?;
@@ -192,7 +192,7 @@ impl Poll<'_> {
             ),
         };
         let advice = Lasting::advice_on_health(service.name.as_str(), &names.replace(',', ""));
-        let found = Lasting::new(EventName::Failed, STAYS_UNHEALTHY.key(), &message, &advice);
+        let found = Lasting::new(EventName::Failed, Cause::StaysUnhealthy.key(), &message, &advice);
         Ok(Lasting { compose_services, ..found })
     }
 }

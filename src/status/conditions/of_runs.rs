@@ -6,7 +6,7 @@ use super::circumstances::Circumstances;
 use super::of_containers::is_known_to_run;
 use crate::status::attention::Attention;
 use crate::status::service::ServiceStatus;
-use renew_base::problem::{Cause, SITE_LOST};
+use renew_base::problem::Cause;
 use renew_core::decide::answers::WaitsFor;
 use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::outcome::{Gate, Outcome};
@@ -68,13 +68,13 @@ pub(super) fn failed(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<
 /// A lost site that the error of the last run does not tell of.
 pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
     let error = last_run(service).and_then(|last| last.error.as_ref());
-    let is_told = error.is_some_and(|error| SITE_LOST.is(&error.reason));
+    let is_told = error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::SiteLost);
     let sites = &service.answers.sites;
     let lost = || sites.losses().filter(|(_, site, _)| !is_told || site.is_lost_by_itself());
     let problem = known_sites::problem(lost(), &NextCommand::Accept.command(&service.name))?;
     let since = lost().map(|(.., loss)| loss.at).min()?;
     let message = service.record.hide_secrets(&problem.message);
-    Some(service.attention(SITE_LOST.key(), message, &problem.resolution).began(since))
+    Some(service.attention(Cause::SiteLost.key(), message, &problem.resolution).began(since))
 }
 
 pub(super) fn gate(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
@@ -137,7 +137,10 @@ fn is_quarantined(service: &ServiceStatus, last: &RunStatus) -> bool {
 fn failure(service: &ServiceStatus, last: &RunStatus, at: &Circumstances<'_>) -> Option<Attention> {
     // `renew accept` has forgotten the site since.
     let has_lost_site = service.answers.sites.losses().next().is_some();
-    let error = last.error.as_ref().filter(|it| has_lost_site || !SITE_LOST.is(&it.reason))?;
+    let error = last
+        .error
+        .as_ref()
+        .filter(|it| has_lost_site || Cause::from_key(&it.reason) != Cause::SiteLost)?;
     // The message is about a container that is gone by now.
     let is_undone = last.result == Known(Outcome::RolledBack);
     let lead = if is_undone { "a change was rolled back: " } else { "" };

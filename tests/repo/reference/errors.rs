@@ -53,8 +53,7 @@ const SYMPTOMS: &[(&str, &str, &str)] = &[
 ];
 
 pub fn page() -> String {
-    let mut entries = items_of("base/problem/cause/table.rs", "causes!").expect("the table");
-    entries.extend(items_of("base/problem/later_causes.rs", "later_causes!").expect("the table"));
+    let entries = items_of("base/problem/cause/table.rs", "causes!").expect("the table");
     let (mut page, mut unlisted) = (INTRODUCTION.to_owned(), Cause::ALL.to_vec());
     for (symptom, heading, place) in SYMPTOMS {
         let mut rows = Vec::new();

@@ -163,6 +163,28 @@ causes! {
         FileDenied = "file_denied" in Fetch: "Give it back; mount it read-only.";
     }
     (Owner::Renew, Blame::None, Retry::Later) {
+        /// A container that was healthy has [failed its check for two minutes](rules/notices.md#a-container-that-stays-unhealthy).
+        StaysUnhealthy = "stays_unhealthy" in Running: "Read its log, and restart it. With `recreate_on: [image, config, files, unhealthy]` renew does that.";
+        /// A rollback has left a tracked file otherwise than the old version had it, since [a container has written it](rules/git.md#a-written-file-in-a-rollback).
+        FileNotRestored = "file_not_restored" in Running: "Stop the container and restore the file as the message says. For a mere configuration, list it under `git_wins` in `x-renew`.";
+        /// A rollback has given a file under [`git_wins`](rules/git.md#a-written-file-that-is-configuration) its earlier content, which lacks the settings made since.
+        FileSetBack = "file_set_back" in Running: "Look at the saved commit that the message names, and make again the settings that you need.";
+        /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
+        SiteSilent = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
+        /// A site may answer although its app is dead, or [no site is known](proxy.md#see-which-sites-are-protected) behind a proxy.
+        SiteUnchecked = "site_unchecked" in Running: "List an address that reaches the app under `sites` in `x-renew`, or give the app a health check.";
+        /// A change has given a site another class of status, or has removed it. That fails nothing.
+        SiteChanged = "site_changed" in Running: "Nothing is needed if that was intended. Otherwise revert the commit.";
+        /// A site has answered before, and [stays silent](rules/sites.md#a-lost-site).
+        SiteLost = "site_lost" in Running: "Take back one of the changes that the message names, or push a fix. It ends when the site answers, or with `renew accept NAME`.";
+        /// `renew rollback` or a newer commit has [ended the wait for a verdict](rules/sites.md#a-fix-wins-at-once), so the run was skipped.
+        WaitEnded = "wait_ended" in Running: "Nothing is needed. The rollback or the newer commit follows.";
+        /// Two stacks define one router of Traefik differently, so Traefik drops both.
+        RouterTaken = "router_taken" in Running: "Give one of the routers another name.";
+        /// A [helper container](container.md#let-renew-update-itself) works on renew's own stack, so the run was skipped.
+        HelperAtWork = "helper_at_work" in Running: "Nothing is needed. `renew wait` follows the change.";
+        /// The [helper container](container.md#let-renew-update-itself) could not start, or has not finished.
+        HelperFailed = "helper_failed" in Running: "Read `helper.log` in the state directory. `renew sync` tries again at once.";
         /// This user has no fleet.
         NoFleet = "no_fleet" in Push: "`renew fleet init`";
         /// The command needs `ca.key`.

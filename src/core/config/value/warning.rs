@@ -1,7 +1,7 @@
 //! The keys of the warnings that `acknowledge` can silence.
 
 use super::ValueError;
-use renew_base::problem::{Cause, ROUTER_TAKEN, SITE_SILENT, SITE_UNCHECKED, STAYS_UNHEALTHY};
+use renew_base::problem::Cause;
 use renew_base::text::suggest::nearest;
 
 /// The key of every warning that can be silenced.
@@ -19,15 +19,13 @@ pub const KEYS: &[&str] = &[
     "remote_unprotected", "repo_missing", "rival_updater", "service_removed",
     "swarm_stack", "unit_inactive", "unit_missing", "unit_restart", "update_bad", "update_halted",
     "update_source", "update_toolchain", "webhook_secret",
-    STAYS_UNHEALTHY.key(), SITE_SILENT.key(), ROUTER_TAKEN.key(),
-    SITE_UNCHECKED.key(),
+    "stays_unhealthy", "site_silent", "router_taken", "site_unchecked",
 ];
 
 /// The keys that name no warning, and that existing lists may have. They silence nothing.
 const RETIRED: &[&str] = &["data_in_container"];
 
-/// The warnings that are told apart by service. So are those with a later cause. The others concern the
-/// host as a whole.
+/// The warnings that are told apart by service. The others concern the host as a whole.
 #[rustfmt::skip] // A table.
 const OF_SERVICES: &[Cause] = &[
     Cause::AmbiguousSchedule, Cause::ConfigInRepository, Cause::EnvFileOpen,
@@ -36,7 +34,8 @@ const OF_SERVICES: &[Cause] = &[
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
     Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
     Cause::OwnStack, Cause::PathUnseen, Cause::StartsByHand, Cause::PortsUnseen, Cause::Unchecked,
-    Cause::UnresolvedReference, Cause::KeyIgnored, Cause::NetworkForeign,
+    Cause::UnresolvedReference, Cause::KeyIgnored, Cause::NetworkForeign, Cause::StaysUnhealthy,
+    Cause::SiteSilent, Cause::RouterTaken, Cause::SiteUnchecked,
 ];
 
 /// Returns true if the list of one service silences this warning for that service only.
@@ -83,9 +82,7 @@ mod tests {
         let row = |start| section.lines().find(|line| line.starts_with(start)).unwrap();
         for key in KEYS {
             let cause = Cause::from_key(key);
-            let later = [STAYS_UNHEALTHY, SITE_SILENT, SITE_UNCHECKED, ROUTER_TAKEN];
-            let is_later = later.iter().any(|it| it.is(key));
-            assert!(Cause::ALL.contains(&cause) || is_later, "{key}");
+            assert!(Cause::ALL.contains(&cause), "{key}");
             let start = if is_of_services(&cause) { "| a service" } else { "| the host" };
             assert!(row(start).contains(&format!("`{key}`")), "{key}");
         }

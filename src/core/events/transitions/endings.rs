@@ -5,7 +5,7 @@ use crate::events::event::RunEvent;
 use crate::events::line::EventName;
 use crate::events::title::{Deed, Ending};
 use crate::state::events::event_summary::OpenProblem;
-use renew_base::problem::SITE_LOST;
+use renew_base::problem::Cause;
 
 /// The way in which a run without a problem ends the `open` one of a service.
 pub(super) fn ending(
@@ -20,7 +20,9 @@ pub(super) fn ending(
         .is_some_and(|(open, details)| !open.compose_services.is_subset(&details.deployed));
     let works = matches!(run.result, Outcome::Ok | Outcome::Changed)
         || matches!(deed, Some(Deed::Healed(_) | Deed::WentBack { .. }));
-    let lost_since = open.filter(|it| SITE_LOST.is(&it.problem.reason)).map(|it| it.problem.since);
+    let lost_since = open
+        .filter(|it| Cause::from_key(&it.problem.reason) == Cause::SiteLost)
+        .map(|it| it.problem.since);
     let has_answered = run.details.is_some_and(|it| it.site_recovered_at >= lost_since);
     match deed {
         Some(Deed::TakenDown) => Ending::Removed,

@@ -27,7 +27,7 @@ use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::targets::files::written_files::{self, writable_mounts};
 use crate::snapshots::members::is_of_release;
-use renew_base::problem::{Cause, FILE_SET_BACK, Problem};
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::beneath::Beneath;
 use renew_clients::docker::engine::{Container, State};
 use renew_clients::git::Written;
@@ -329,7 +329,7 @@ fn tell_of_replaced(
              dropped, and `renew follow` does not bring them back; `{command}` shows what was saved"
         );
         log::warn!("{}: {message}", scope.name());
-        report.warn(Problem::setup(FILE_SET_BACK.cause(), message, "see the message"));
+        report.warn(Problem::setup(Cause::FileSetBack, message, "see the message"));
     }
 }
 

@@ -27,7 +27,7 @@ use crate::sites::asking::ask_known;
 use crate::sites::changes::{change_of, is_changing};
 use crate::sites::named::{self, Source, StackSite};
 use crate::sites::proxies::Proxies;
-use renew_base::problem::{Cause, Problem, SITE_CHANGED, SITE_LOST, SITE_SILENT};
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::threads::overlap::side_by_side;
 use renew_clients::connections::freshness::Freshness;
 use renew_clients::connections::tracker::Doing;
@@ -359,7 +359,7 @@ fn tell_removals<'s>(
     for site in removed.filter(|site| is_told && !has_heir(site)) {
         let message = format!("the site {site} was removed");
         let advice = "revert the commit if that is a mistake";
-        report.warn(Problem::setup(SITE_CHANGED.cause(), message, advice));
+        report.warn(Problem::setup(Cause::SiteChanged, message, advice));
     }
 }
 
@@ -392,7 +392,7 @@ fn not_yet(site: &str, reply: &str) -> Problem {
         "{site} has no verdict yet ({reply}); something on the way to it has stopped or is changing, so \
          it is asked again after that"
     );
-    Problem::setup(SITE_SILENT.cause(), message, "`renew status` shows what comes of it")
+    Problem::setup(Cause::SiteSilent, message, "`renew status` shows what comes of it")
 }
 
 /// Adds the sites that were lost after a change to the failures in a `report`. They are its error,
@@ -407,7 +407,7 @@ fn enter_losses(scope: RunScope<'_>, plan: &Plan, known: &KnownSites, report: &m
     let Some(problem) = known_sites::problem(lost(), &accept) else { return };
     fail(report, problem.clone());
     let role = match report.error.as_ref().map(|error| &error.cause) {
-        Some(cause) if *cause == SITE_LOST.cause() => Role::Error,
+        Some(cause) if *cause == Cause::SiteLost => Role::Error,
         // That error names the site itself.
         Some(Cause::LocalUrl | Cause::RollbackFailed) => Role::Dormant,
         Some(_) | None => Role::Beside,

@@ -18,7 +18,7 @@ use crate::report::{STEP_LOG, ServiceReport};
 use crate::run::applied::Applied;
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
-use renew_base::problem::{Problem, Trouble, WAIT_ENDED};
+use renew_base::problem::{Cause, Problem, Trouble};
 use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Action, Gist, Lifetime, Reason, ServiceKey, Step};
@@ -192,5 +192,5 @@ pub fn hand_over(scope: RunScope<'_>, overtaker: &Overtaker) -> Problem {
     };
     let message = format!("{what} has ended the wait for a verdict");
     log::info!(target: STEP_LOG, "{}: {message}", scope.name());
-    Problem::new(Trouble::Busy, WAIT_ENDED.cause(), message, "nothing is needed")
+    Problem::new(Trouble::Busy, Cause::WaitEnded, message, "nothing is needed")
 }

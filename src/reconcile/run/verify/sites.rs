@@ -27,7 +27,7 @@ use crate::sites::asking::{Asked, Question};
 use crate::sites::changes::is_changing;
 use crate::sites::named::StackSite;
 use crate::sites::proxies::Proxies;
-use renew_base::problem::{Problem, SITE_SILENT};
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::threads::overlap::side_by_side;
 use renew_base::text::list::join_first;
 use renew_core::decide::needs::Keys;
@@ -347,7 +347,7 @@ fn select(
     // Healing and a rollback bring nothing new, so they ask only what is owed.
     let deployed = &sites::changed_by(plan, record, &applied.tried) | &resumed(applied);
     let warns_of_silence = !scope.is_rollback()
-        && !scope.cx.config.acknowledges(Some(scope.service), &SITE_SILENT.cause());
+        && !scope.cx.config.acknowledges(Some(scope.service), &Cause::SiteSilent);
     let target = sites::of_target(scope, plan, record);
     let kept = sites::kept(&target, record);
     let known = KnownSites::of(&scope.cx.state, scope.name()).unwrap_or_default();

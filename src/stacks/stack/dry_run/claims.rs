@@ -10,7 +10,7 @@ use super::sources::{finding, own_keys};
 use crate::model::Model;
 use crate::model::network::traefik::{self, Router};
 use crate::model::network::{ports, sites};
-use renew_base::problem::{Cause, ROUTER_TAKEN};
+use renew_base::problem::Cause;
 use renew_base::sys::net::ports::Port;
 use renew_core::config::value::ValueError;
 use renew_core::config::{Diagnostic, HostGlob, Service};
@@ -126,9 +126,7 @@ impl Claim {
         let (key, cause, value) = match &self.wanted {
             Wanted::Port(port) => ("ports", Cause::PortTaken, port.number.to_string()),
             Wanted::ContainerName => ("container_name", Cause::NameTaken, String::new()),
-            Wanted::Router(name, _) => {
-                ("labels", ROUTER_TAKEN.cause(), format!(".routers.{name}."))
-            }
+            Wanted::Router(name, _) => ("labels", Cause::RouterTaken, format!(".routers.{name}.")),
         };
         let name = self.compose_service.as_str();
         // Find the line to point to: among the values under `key` of this compose service, prefer

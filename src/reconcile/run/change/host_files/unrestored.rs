@@ -9,7 +9,7 @@ use crate::report::{Outcome, ServiceReport};
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::targets::files::{git_wins, written_files};
-use renew_base::problem::{FILE_NOT_RESTORED, Problem};
+use renew_base::problem::{Cause, Problem};
 use renew_base::text::list::join_first;
 use renew_base::text::sanitize::shell_word;
 use renew_clients::git::{Move, Written};
@@ -62,7 +62,7 @@ pub fn tell(
                  {} and any edit of that file; else the log has a way by hand",
                 git_wins::line_for(&plan.target.stacks, top, first)
             );
-            let warning = Problem::setup(FILE_NOT_RESTORED.cause(), message, repair);
+            let warning = Problem::setup(Cause::FileNotRestored, message, repair);
             if !report.warnings.contains(&warning) {
                 log::warn!("{name}: {}", warning.message);
                 report.warn(warning);
@@ -109,14 +109,14 @@ fn way_back(scope: RunScope<'_>, plan: &Plan, file: &Move, commit: &str) -> Stri
 pub fn add_to_failure(outcome: Outcome, report: &mut ServiceReport) {
     if let Some(error) = report.error.as_mut().filter(|_| outcome == Outcome::Failed) {
         blame_file(error, &report.warnings);
-        report.warnings.retain(|it| it.cause != FILE_NOT_RESTORED.cause());
+        report.warnings.retain(|it| it.cause != Cause::FileNotRestored);
     }
 }
 
 /// Gives a `failure` the advice of the first of those `warnings`. Further ones mostly come from the way
 /// forward again, and name the same file.
 pub fn blame_file(failure: &mut Problem, warnings: &[Problem]) {
-    if let Some(first) = warnings.iter().find(|it| it.cause == FILE_NOT_RESTORED.cause()) {
+    if let Some(first) = warnings.iter().find(|it| it.cause == Cause::FileNotRestored) {
         failure.resolution.clone_from(&first.resolution);
     }
 }

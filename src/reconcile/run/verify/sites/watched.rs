@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::sites::named::{Source, StackSite};
-use renew_base::problem::{Problem, SITE_CHANGED, SITE_SILENT};
+use renew_base::problem::{Cause, Problem};
 use renew_base::text::list::join_first;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::ServiceKey;
@@ -156,9 +156,9 @@ impl Watched {
 }
 
 fn site_changed(message: String) -> Problem {
-    Problem::setup(SITE_CHANGED.cause(), message, "revert the commit if that is a mistake")
+    Problem::setup(Cause::SiteChanged, message, "revert the commit if that is a mistake")
 }
 
 fn site_silent(message: String) -> Problem {
-    Problem::setup(SITE_SILENT.cause(), message, "`renew doctor` asks it again")
+    Problem::setup(Cause::SiteSilent, message, "`renew doctor` asks it again")
 }
