@@ -42,8 +42,9 @@ test:
 	@$(MAKE) --no-print-directory build-tests
 	@scripts/tally $(MAKE) --no-print-directory --keep-going --jobs=1 unit test-features
 
-## Runs `clippy` and checks the format.
+## Runs `clippy`, looks for dead code in all crates together, and checks the format.
 lint: clippy
+	scripts/dead-code $(CARGO_FLAGS)
 	cargo fmt --all --check
 
 ## Writes the reference pages and the schemas from the tables in the source.

@@ -193,7 +193,8 @@ fn pull(
     auth: Option<&RegistryAuth>,
 ) -> Result<PullProgress, PullFailure> {
     let (clock, cancel) = (SystemClock::default(), Cancel::default());
-    let mut pull = ImagePull::start(engine, name, auth, Duration::ZERO).map_err(|e| e.failure)?;
+    let mut pull =
+        ImagePull::start(engine, name, None, auth, Duration::ZERO).map_err(|e| e.failure)?;
     while !pull.poll(clock.monotonic(), STALL, &cancel).map_err(|error| error.failure)? {
         clock.sleep(Duration::from_millis(20));
     }
@@ -219,7 +220,10 @@ fn an_image_in_a_plain_registry_is_resolved_and_pulled() {
     let asked = client(info.insecure_registries.clone(), docker.keychain(), nowhere);
     let digest = asked.digest(&name).unwrap();
     let image = local(&engine, &name).unwrap();
-    assert!(image.has_digest(&name.familiar_name(), &digest), "{image:?} {digest}");
+    assert!(
+        image.repo_digests.contains(&format!("{}@{digest}", name.familiar_name())),
+        "{image:?} {digest}"
+    );
     let size = asked.pull_size(&name, &info.platform, &[]).unwrap();
     assert!(size > 100_000 && size < image.size, "{size} {}", image.size);
 
@@ -273,7 +277,12 @@ fn a_registry_with_a_password_requires_a_login() {
     let digest = ask(docker.keychain()).unwrap();
     let known = docker.keychain().find(&registry.host).unwrap().unwrap();
     pull(&engine, &name, Some(&known)).unwrap();
-    assert!(local(&engine, &name).unwrap().has_digest(&name.familiar_name(), &digest));
+    assert!(
+        local(&engine, &name)
+            .unwrap()
+            .repo_digests
+            .contains(&format!("{}@{digest}", name.familiar_name()))
+    );
     engine.remove_image(&name.listed()).unwrap();
 
     let stranger = Docker::new();
@@ -311,7 +320,7 @@ fn a_private_certificate_authority_must_be_trusted_first() {
     let keychain = Docker::new().keychain();
     let ask = |secure: bool| {
         let named = BTreeMap::from([(registry.host.clone(), secure)]);
-        let insecure = InsecureRegistries::new(named, Vec::new());
+        let insecure = InsecureRegistries { needs_certificate: named, blocks: Vec::new() };
         client(insecure, keychain.clone(), certs.path().to_owned()).digest(&name)
     };
     // "Not found" proves that the TLS connection succeeded.

@@ -95,7 +95,10 @@ fn memory_does_not_grow_over_a_hundred_thousand_ticks() {
             Ok(load())
         },
         keep: &|_, _| {},
-        listen_to_engine: |_, _| Ok(()),
+        listen_to_engine: Arc::new(|_, _, _| Ok(())),
+        poll: |_| Default::default(),
+        check_tags: |_, _| Ok(()),
+        watch_sites: |_| Duration::from_hours(1),
         work,
         clock,
         inbox,

@@ -192,7 +192,7 @@ fn write(
     args: &Args,
     draft: &mut Draft,
 ) -> Result<Option<OwnStack>, Problem> {
-    Draft::check_place_for(file, draft.earlier)?;
+    Draft::check_place(file, draft.earlier)?;
     let own = OwnStack::beside(clients, draft)?;
     match args.operand() {
         Some(url) => {

@@ -22,7 +22,7 @@ mod metrics;
 mod outdated;
 mod pause;
 mod plan;
-mod printing;
+pub mod printing;
 mod push;
 mod reload;
 mod restore;

@@ -158,6 +158,13 @@ fn start_daemon(
     cache.run_requests.0.get_or_init(|| Box::new(want));
     Signals::forward(inbox.0.clone());
     let passes = Box::new(PushedSync { file: file.clone(), clock: *CLOCK });
+    let poll = |config: &Config| {
+        let sight = renew_reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
+        sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
+    };
+    let watch_sites = |config: &Config| {
+        renew_reconcile::watch_sites(&clients(&CLOCK, config, Stop::default()), config)
+    };
     let setup = Setup {
         path: &file.path,
         pushes: Some(passes),
@@ -166,18 +173,14 @@ fn start_daemon(
         load: &|| reload(file, overrides),
         keep: &|config, text| sync::keep_last_good(config, &file.path, text),
         work: Arc::new(move |job: &RunJob| work(job, &cache, &round)),
-        listen_to_engine: |config, faults| listen(config, faults, &|| Arc::new(config.clone())),
+        listen_to_engine: Arc::new(listen),
+        poll,
+        check_tags,
+        watch_sites,
         clock: Arc::new(*CLOCK),
         inbox,
     };
-    let poll = |config: &Config| {
-        let sight = renew_reconcile::poll_health(&clients(&CLOCK, config, Stop::default()), config);
-        sight.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default()
-    };
-    let watch_sites = |config: &Config| {
-        renew_reconcile::watch_sites(&clients(&CLOCK, config, Stop::default()), config)
-    };
-    let ended = daemon::run_with(setup, poll, Arc::new(listen), check_tags, watch_sites);
+    let ended = daemon::run(setup);
     download.end();
     ended.map_err(|problem| {
         if problem.cause == Cause::AlreadyRunning {
@@ -202,7 +205,7 @@ fn listen(
     in_use: &dyn Fn() -> Arc<Config>,
 ) -> Result<(), Problem> {
     let clients = clients(&CLOCK, config, Stop::default());
-    renew_reconcile::listen_and_watch(&clients, faults, &|| {
+    renew_reconcile::listen_to_engine(&clients, faults, &|| {
         renew_reconcile::watch_checks(&clients, &in_use())
     })
 }

@@ -145,7 +145,7 @@ fn run_on_stdio(file: Option<&ConfigFile>, args: &Args) -> u8 {
         return run_compose(layout, &args.operands, &options);
     }
     let (out, err) = (&mut io::stdout().lock(), &mut io::stderr().lock());
-    run_in(layout, &args.operands, &options, SystemClock::default().now(), out, err)
+    run(layout, &args.operands, &options, SystemClock::default().now(), out, err)
 }
 
 fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u8 {
@@ -185,23 +185,14 @@ fn run_compose(layout: Layout, names: &[String], options: &ValidateOptions) -> u
 
 /// The form of the text.
 #[derive(Clone, Copy)]
-struct Layout {
-    screen: Screen,
-    detail: Detail,
+pub struct Layout {
+    pub screen: Screen,
+    pub detail: Detail,
 }
 
 /// Runs the command and returns its exit code: 0, or 1 if there is an error or the report cannot be
-/// written. The text is that of a narrow terminal.
+/// written.
 pub fn run(
-    options: &ValidateOptions,
-    now: DateTime<Utc>,
-    out: &mut dyn io::Write,
-    err: &mut dyn io::Write,
-) -> u8 {
-    run_in(Layout { screen: Screen::NARROW, detail: Detail::Brief }, &[], options, now, out, err)
-}
-
-fn run_in(
     layout: Layout,
     names: &[String],
     options: &ValidateOptions,

@@ -14,11 +14,9 @@ use renew_core::decide::plan::ServiceKey;
 use renew_core::state::StateDir;
 use renew_reconcile::FaultListener;
 
-/// Listens to the engine that a configuration names, until the listener ends it.
-pub type ListenToEngine = fn(&Config, &FaultListener<'_>) -> Result<(), Problem>;
-
-/// The same, and watches the health checks with the configuration that is in use at each poll.
-pub type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
+/// Listens to the engine that a configuration names, until the listener ends it, and watches the health
+/// checks with the configuration that is in use at each poll.
+pub type ListenToEngine = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<Config>) -> Result<(), Problem>
     + Send
     + Sync;
 
@@ -26,7 +24,7 @@ pub type ListenAndWatch = dyn Fn(&Config, &FaultListener<'_>, &dyn Fn() -> Arc<C
 pub fn ensure(
     supervisor: &mut Supervisor,
     config: &Arc<Config>,
-    listen: &Arc<ListenAndWatch>,
+    listen: &Arc<ListenToEngine>,
     shared: &Arc<SharedStatus>,
     inbox: &SyncSender<Message>,
 ) {

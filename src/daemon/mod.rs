@@ -41,7 +41,7 @@ use crate::push::host::{PushHost, PushPasses};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use component_events::ComponentEvents;
 use discovery::Newcomers;
-use healing::ListenAndWatch;
+use healing::ListenToEngine;
 use health_poll::PollEngine;
 use listener::WebListener;
 use outdated::CheckTags;
@@ -68,7 +68,6 @@ use systemd::{Systemd, count_services};
 use updates::Updates;
 use view::{ActiveRun, SharedStatus, View};
 
-pub use healing::ListenToEngine;
 pub use log_lines::log_events;
 pub use orders::carry_out;
 pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
@@ -97,8 +96,10 @@ pub struct Setup<'a> {
     pub keep: &'a KeepConfig<'a>,
     /// Runs a service.
     pub work: Arc<JobRunner>,
-    /// Listens to the engine's events.
-    pub listen_to_engine: ListenToEngine,
+    pub listen_to_engine: Arc<ListenToEngine>,
+    pub poll: PollEngine,
+    pub check_tags: CheckTags,
+    pub watch_sites: WatchSites,
     /// Runs the passes of pushes. Without it the daemon takes none.
     pub pushes: Option<Box<dyn PushPasses>>,
     /// The source of time.
@@ -119,28 +120,15 @@ impl Setup<'_> {
 /// # Errors
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
-    let listen = setup.listen_to_engine;
-    let listen_to_engine: Arc<ListenAndWatch> =
-        Arc::new(move |config, faults, _| listen(config, faults));
-    run_with(
-        setup,
-        |_| BTreeMap::new(),
+    let Setup {
+        clock,
+        poll,
         listen_to_engine,
-        |_, _| Ok(()),
-        |_| Duration::from_secs(3600),
-    )
-}
-
-/// The same, with a way to find the health of containers, which is otherwise unknown, a listener
-/// that watches it, and ways to look for newer tags and to ask the sites.
-pub fn run_with(
-    setup: Setup<'_>,
-    poll: PollEngine,
-    listen_to_engine: Arc<ListenAndWatch>,
-    check_tags: CheckTags,
-    watch_sites: WatchSites,
-) -> Result<Option<Succession>, Problem> {
-    let Setup { clock, inbox: (sender, inbox), .. } = setup;
+        check_tags,
+        watch_sites,
+        inbox: (sender, inbox),
+        ..
+    } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = View::initial(&config, setup.path, since);

@@ -93,16 +93,11 @@ impl Draft {
         draft
     }
 
-    /// Checks that `file` is new, and that renew would read it.
+    /// Checks that renew would read `file`, and that it is new or an `earlier` one may give way.
     ///
     /// # Errors
     /// Fails if it exists, or another user could replace it.
-    pub fn check_place(file: &ConfigFile) -> Result<(), Problem> {
-        Draft::check_place_for(file, Earlier::Stays)
-    }
-
-    /// The same, where an `earlier` file may give way.
-    pub fn check_place_for(file: &ConfigFile, earlier: Earlier) -> Result<(), Problem> {
+    pub fn check_place(file: &ConfigFile, earlier: Earlier) -> Result<(), Problem> {
         earlier.check(&file.path)?;
         file.check_place().map_err(|distrust| {
             let message =

@@ -31,20 +31,13 @@ pub struct FaultListener<'a> {
     pub wake: &'a dyn Fn(&BTreeSet<ServiceKey>),
 }
 
-/// Listens until the listener ends it. Sleeps while nothing happens.
+/// Listens until the listener ends it, and sleeps while nothing happens. Calls `watch` to poll the health
+/// checks: after the first minute, a minute after a fault, when a container turns unhealthy, and after the
+/// pause that `watch` last returned.
 ///
 /// # Errors
 /// Fails if the engine cannot be reached, or its stream breaks.
 pub fn listen_to_engine(
-    clients: &Clients<'_>,
-    listener: &FaultListener<'_>,
-) -> Result<(), Problem> {
-    listen_and_watch(clients, listener, &|| None)
-}
-
-/// Like `listen_to_engine`, and also calls `watch` to poll the health checks: after the first
-/// minute, a minute after a fault, when a container turns unhealthy, and after the pause that `watch` last returned.
-pub fn listen_and_watch(
     clients: &Clients<'_>,
     listener: &FaultListener<'_>,
     watch: &dyn Fn() -> Option<Duration>,

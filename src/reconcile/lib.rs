@@ -47,7 +47,6 @@ mod takeover;
 mod verify;
 mod watch;
 
-pub use engine_events::listen_and_watch;
 pub use engine_events::{FaultListener, listen_to_engine};
 pub use helper::task::HelperTask;
 pub use helper::{HELPER_FLAG, may_roll_back};
@@ -72,7 +71,7 @@ pub use pass::syncing::Pass;
 pub use pass::with_incoming_folders;
 pub use pass::{PassRequest, Restart, Synced, plan};
 pub use preflight::create_by_hand;
-pub use report::{Commits, Gate, Order, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
+pub use report::{Commits, Outcome, PROGRESS_LOG, Report, STEP_LOG, ServiceReport};
 pub use run::pause::describe as pause_in_words;
 pub use snapshots::cover::Cover;
 pub use snapshots::places::unmounted_entries;

@@ -251,11 +251,6 @@ impl ServiceReport {
         ServiceReport { name: name.to_owned(), ..ServiceReport::default() }
     }
 
-    /// Makes `problem` the error of the run, unless the run has one already.
-    pub fn add_error(&mut self, problem: Option<Problem>) {
-        self.error = self.error.take().or(problem);
-    }
-
     /// Adds a warning, and its message as a note.
     pub fn warn(&mut self, warning: Problem) {
         self.notes.push(warning.message.clone());

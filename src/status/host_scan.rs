@@ -47,13 +47,6 @@ pub struct Overview {
     pub conditions: Conditions,
 }
 
-impl HostStatus {
-    /// Reads the stored status of the services of `config`, and adds the daemon's `live` status.
-    pub fn read(config: &Config, now: DateTime<Utc>, live: Option<Live>) -> HostStatus {
-        HostScan::read(config, now, live).overview().status
-    }
-}
-
 impl<'c> HostScan<'c> {
     /// Reads the state of the services of `config`, and adds the daemon's `live` status.
     pub fn read(config: &'c Config, now: DateTime<Utc>, live: Option<Live>) -> HostScan<'c> {
@@ -99,7 +92,7 @@ impl<'c> HostScan<'c> {
     fn read_services(&mut self, state: StateDir, open: &[OpenProblem]) {
         let (config, now) = (self.config, self.status.at);
         let (files, heirs) = (config.identifying_files(), config.heirs());
-        let former = known_services::former_with_heirs(&state, &config.path, &files, &heirs);
+        let former = known_services::former(&state, &config.path, &files, &heirs);
         for name in &former.removed {
             let record = state.record(name).unwrap_or_default();
             self.add(Kind::Removed, unmanaged::of_removed(name, &record));

@@ -44,12 +44,7 @@ pub fn security_policy() -> String {
     )
 }
 
-/// Renders the page.
-pub fn html(config: &Config, status: &HostStatus) -> String {
-    render(config, status, &Conditions::of(status, &[], None))
-}
-
-/// The same with the conditions that the lists of the `status` leave out.
+/// Renders the page. The lists of the `status` leave out some of `all` conditions.
 pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
     let (cards, host) = (Cards::of(status, all), escape(&hostname()));
     let (headline, aside) =

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use renew_core::config::{self, Diagnostic, FilesAction, LoadResult, Loaded, Mode, last_good};
+use renew_core::config::value::choice::FilesAction;
+use renew_core::config::{self, Diagnostic, LoadResult, Loaded, Mode, last_good};
 
 use crate::stopwatch;
 

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use chrono::{DateTime, FixedOffset, Utc};
-use renew::cli::validate::{ValidateOptions, ValidationReport, report, run};
+use renew::cli::printing::group::Detail;
+use renew::cli::printing::screen::Screen;
+use renew::cli::validate::{Layout, ValidateOptions, ValidationReport, report, run};
 use renew_core::config::ConfigFile;
 use tempfile::TempDir;
 
@@ -45,7 +47,14 @@ impl Sandbox {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let options =
             ValidateOptions { config: Some(ConfigFile::named(self.config())), json, schema: false };
-        let code = run(&options, now(), &mut out, &mut err);
+        let code = run(
+            Layout { screen: Screen::NARROW, detail: Detail::Brief },
+            &[],
+            &options,
+            now(),
+            &mut out,
+            &mut err,
+        );
         let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
         (code, text(out), text(err))
     }

@@ -8,7 +8,7 @@ mod source;
 use std::fs;
 use std::process::Command;
 
-use renew_core::config::field_type::Preset;
+use renew_core::config::field_type::{FieldType, Preset};
 use renew_core::config::fields::FIELDS;
 
 use crate::docs::root;
@@ -76,7 +76,7 @@ fn fields() -> String {
             };
             vec![
                 format!("`{}`", field.path),
-                field.kind.word().to_string(),
+                word_for(&field.kind).to_string(),
                 default,
                 field.doc.into(),
             ]
@@ -132,4 +132,32 @@ fn stack_schema() -> String {
         .args(["validate", "--stack-schema"])
         .output();
     String::from_utf8(printed.expect("renew").stdout).expect("text")
+}
+
+/// Names the type of a field.
+fn word_for(kind: &FieldType) -> &'static str {
+    match kind {
+        FieldType::Text
+        | FieldType::Name
+        | FieldType::Project
+        | FieldType::Remote
+        | FieldType::Branch => "text",
+        FieldType::Bool => "true or false",
+        FieldType::Count(..) => "number",
+        FieldType::Duration(_) => "duration",
+        FieldType::Size => "size",
+        FieldType::HostPath | FieldType::RepoPath => "path",
+        FieldType::GitUrl | FieldType::Url | FieldType::Address | FieldType::EngineHost => {
+            "address"
+        }
+        FieldType::Header => "text or file",
+        FieldType::LeaseUrl => "address",
+        FieldType::LeaseGroup => "text",
+        FieldType::Versions => "version range",
+        FieldType::Schedule => "schedule",
+        FieldType::Choice(_) | FieldType::FilesAction => "choice",
+        FieldType::Profile | FieldType::HostGlob | FieldType::Window | FieldType::Ask => "text",
+        FieldType::List(_) | FieldType::ComposeFiles | FieldType::Objects => "list",
+        FieldType::ListOrBool => "list, true or false",
+    }
 }

@@ -334,7 +334,6 @@ fn reads_prose(line: &str) -> bool {
     // `Detail` is the verbosity of the output.
     has_any(&[".message", ".detail"], &[" ==", " !="]) && !line.contains("Detail::")
         || has_any(&sentences, &searches)
-        || line.contains("goes_on(")
         || line.contains("DetailKind::")
         || line.contains("changed_keys_in(")
 }

@@ -239,15 +239,6 @@ impl Clients<'_> {
         bytes
     }
 
-    /// Like [`Clients::pull_size`], without the layers of local images of the same repository.
-    pub fn missing_size(&self, image: &str) -> Option<u64> {
-        let reference = Reference::parse(image).ok()?;
-        let platform = &self.info()?.platform;
-        let mut here = self.engine().ok()?.digests_of(reference.named()?).ok()?;
-        here.truncate(NEIGHBOURS_MAX);
-        self.registry().pull_size(reference.named()?, platform, &here).ok()
-    }
-
     pub fn registry(&self) -> &RegistryClient {
         let client = self.registry.get_or_init(|| self.new_registry_client());
         if let Some((shared, _)) = &self.shared {

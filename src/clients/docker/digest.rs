@@ -24,11 +24,6 @@ impl Digest {
     pub fn as_str(&self) -> &str {
         &self.0
     }
-
-    /// The first 12 hex digits, as docker shows them.
-    pub fn short(&self) -> &str {
-        self.0.get(7..19).unwrap_or(&self.0)
-    }
 }
 
 impl fmt::Display for Digest {
@@ -50,7 +45,7 @@ mod tests {
     fn only_sha256() {
         let good = format!("sha256:{}", "0a".repeat(32));
         assert_eq!(Digest::parse(&good).unwrap().as_str(), good);
-        assert_eq!(Digest::parse(&good).unwrap().short(), "0a0a0a0a0a0a");
+        assert_eq!(Digest::parse(&good).unwrap().as_str(), good);
         for bad in [
             String::new(),
             "sha256:".to_owned(),

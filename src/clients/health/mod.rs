@@ -21,7 +21,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-pub use own::{HostIdentity, Own, OwnBy};
+pub use own::HostIdentity;
 pub use probe::{Peers, Probe, ProbeFailure, ProbeResult};
 pub use site::ask_site;
 pub use target::HealthUrl;

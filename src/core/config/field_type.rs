@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use super::json::{Node, Value};
 use super::value::choice::{SIGNALS, Thing, Whole};
-use super::value::{duration, size};
 
 /// The type of a field.
 #[derive(Debug, Clone, Copy)]
@@ -106,28 +104,6 @@ impl FieldType {
         }
     }
 
-    /// Names the type, for the documentation.
-    pub fn word(&self) -> &'static str {
-        match self {
-            Self::Text | Self::Name | Self::Project | Self::Remote | Self::Branch => "text",
-            Self::Bool => "true or false",
-            Self::Count(..) => "number",
-            Self::Duration(_) => "duration",
-            Self::Size => "size",
-            Self::HostPath | Self::RepoPath => "path",
-            Self::GitUrl | Self::Url | Self::Address | Self::EngineHost => "address",
-            Self::Header => "text or file",
-            Self::LeaseUrl => "address",
-            Self::LeaseGroup => "text",
-            Self::Versions => "version range",
-            Self::Schedule => "schedule",
-            Self::Choice(_) | Self::FilesAction => "choice",
-            Self::Profile | Self::HostGlob | Self::Window | Self::Ask => "text",
-            Self::List(_) | Self::ComposeFiles | Self::Objects => "list",
-            Self::ListOrBool => "list, true or false",
-        }
-    }
-
     /// The JSON Schema of a value, without its default.
     pub fn schema(&self) -> Json {
         let text = |pattern: &str| json!({"type": "string", "pattern": pattern});
@@ -201,27 +177,6 @@ impl FieldType {
             | Self::ComposeFiles
             | Self::Objects => serde_json::from_str(text).unwrap_or(Json::Null),
             _ => Json::String(text.to_owned()),
-        }
-    }
-
-    /// Returns true if `node` equals the default `text`.
-    pub fn is_preset(&self, node: &Node, text: &str) -> bool {
-        match (self, &node.value) {
-            (Self::Bool, Value::Bool(written)) => written.to_string() == text,
-            (Self::Count(..), Value::Number(written)) => *written == text,
-            (Self::Duration(_), Value::Text(written)) => {
-                duration::parse(written) == duration::parse(text)
-            }
-            (Self::Duration(_), Value::Number(written)) => {
-                duration::parse(written) == duration::parse(text)
-            }
-            (Self::Size, Value::Text(written)) => size::parse(written) == size::parse(text),
-            (Self::Size, Value::Number(written)) => size::parse(written) == size::parse(text),
-            (Self::List(_) | Self::ListOrBool | Self::Objects, Value::List(items)) => {
-                items.is_empty() && text == "[]"
-            }
-            (_, Value::Text(written)) => *written == text,
-            _ => false,
         }
     }
 }

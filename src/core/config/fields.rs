@@ -9,15 +9,6 @@ use self::CommitMay::{Set, Tighten};
 use super::field_type::{FieldType, Preset};
 use crate::config::value::{choice, warning};
 
-/// The support for a field in this version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
-    /// The field has its documented effect.
-    Acted,
-    /// The field is read and has no effect. There is none of this kind.
-    Later,
-}
-
 /// What `x-renew` in a compose file may do with a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitMay {
@@ -37,8 +28,6 @@ pub struct ConfigField {
     pub kind: FieldType,
     /// Its value when it is left out.
     pub preset: Preset,
-    /// Its support in this version.
-    pub status: Status,
     /// Its description, in one line.
     pub doc: &'static str,
     /// True if `per_service` may override it for one compose service.
@@ -107,15 +96,7 @@ const fn field(
     preset: Preset,
     doc: &'static str,
 ) -> ConfigField {
-    ConfigField {
-        path,
-        kind,
-        preset,
-        status: Status::Acted,
-        doc,
-        overridable: false,
-        commit_may: CommitMay::NotSet,
-    }
+    ConfigField { path, kind, preset, doc, overridable: false, commit_may: CommitMay::NotSet }
 }
 
 use Preset::{Described, Is, Nothing, Required};

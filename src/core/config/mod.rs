@@ -38,19 +38,17 @@ pub use sections::policy::{DataSharing, Drain, EffectivePolicy};
 pub use sections::push::PushSettings;
 pub use sections::self_update::{SELF_LEASE, SelfUpdate};
 pub use sections::service::VariableFile;
-pub use sections::service::{ByCommit, Health, Service, Timeouts};
-pub use sections::snapshot::Snapshot;
+pub use sections::service::{ByCommit, Health, Service};
 pub use sections::stack::may_be_folder;
-pub use sections::verify::{Check, Verify};
+pub use sections::verify::Check;
 pub use value::choice::{
-    FilesAction, Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow,
-    UpdateChannel, UpdateMethod, UpdateMode,
+    Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow, UpdateChannel,
+    UpdateMethod, UpdateMode,
 };
 pub use value::glob::HostGlob;
 pub use value::lease::LeaseUrl;
 pub use value::name::ServiceName;
 pub use value::url::HttpUrl;
-pub use value::window::Window;
 
 pub mod diagnostic;
 pub mod discover;

@@ -16,24 +16,11 @@ pub fn is_due(since: DateTime<Utc>, reported: DateTime<Utc>, now: DateTime<Utc>)
     (now - reported).abs() >= pause
 }
 
-/// Returns true if the message `now` quotes `before` in whole words. It remains for users of the
-/// library: renew itself does not recognise a problem this way.
-pub fn goes_on(before: &str, now: &str) -> bool {
-    let is_whole_words = |(start, _): (usize, &str)| {
-        !now[..start].ends_with(is_in_name) && !now[start + before.len()..].starts_with(is_in_name)
-    };
-    !before.is_empty() && now.match_indices(before).any(is_whole_words)
-}
-
 /// A message without the parts that differ on every run: times and container ids.
 pub fn gist(message: &str) -> String {
     let words =
         message.split([' ', '/', '\n']).map(|word| if is_volatile(word) { "…" } else { word });
     words.collect::<Vec<_>>().join(" ")
-}
-
-fn is_in_name(c: char) -> bool {
-    c.is_alphanumeric() || c == '-' || c == '_'
 }
 
 fn is_volatile(word: &str) -> bool {
@@ -57,7 +44,7 @@ fn is_time(word: &str) -> bool {
 mod tests {
     use chrono::{DateTime, TimeDelta};
 
-    use super::{gist, goes_on, is_due};
+    use super::{gist, is_due};
 
     #[test]
     fn a_problem_is_repeated_after_growing_pauses() {
@@ -91,11 +78,10 @@ mod tests {
                 "refused /containers/fedcba987654/start",
                 true,
             ),
-            ("web exited", "not tried again: it failed (web exited)", true),
             ("not tried again: it failed (web exited)", "web exited", false),
             ("", "web exited", false),
         ] {
-            assert_eq!(goes_on(&gist(one), &gist(other)), same, "{one} / {other}");
+            assert_eq!(gist(one) == gist(other), same, "{one} / {other}");
         }
     }
 }

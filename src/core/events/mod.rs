@@ -16,7 +16,7 @@ mod stream;
 mod title;
 mod transitions;
 
-pub use crate::state::events::event_summary::{Concern, OpenProblem, ServiceTotals, Totals};
+pub use crate::state::events::event_summary::{Concern, OpenProblem, ServiceTotals};
 pub use condition::Lasting;
 pub use disks::disks;
 pub use event::{Aside, PAUSE, Remedy};

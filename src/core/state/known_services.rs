@@ -53,14 +53,9 @@ pub struct FormerServices {
 }
 
 /// Compares the `entries` of the configuration at `path` with its stored names. A new service with
-/// the compose files of a removed one counts as renamed. An unreadable file names none.
-pub fn former(state: &StateDir, path: &Path, entries: &ComposeFilesByService) -> FormerServices {
-    former_with_heirs(state, path, entries, &BTreeMap::new())
-}
-
-/// The same, where some services are known to be the heirs of others. An heir takes that state even
-/// if an earlier service of its own name has left some behind.
-pub fn former_with_heirs(
+/// the compose files of a removed one counts as renamed. An unreadable file names none. A known heir takes
+/// the state of its old name even if an earlier service of its own name has left some behind.
+pub fn former(
     state: &StateDir,
     path: &Path,
     entries: &ComposeFilesByService,
@@ -204,7 +199,7 @@ mod tests {
             std::fs::write(&config, "").unwrap();
             state.prepare().unwrap();
             assert_eq!(
-                known_services::former(&state, &config, &entries(before)),
+                known_services::former(&state, &config, &entries(before), &[].into()),
                 FormerServices::default(),
                 "never seen"
             );
@@ -213,14 +208,14 @@ mod tests {
                 state.store(&lock, &Record { paths, ..Record::default() }).unwrap();
             }
             known_services::save(&state, &config, entries(before).into_keys().collect()).unwrap();
-            let former = known_services::former(&state, &config, &entries(now));
+            let former = known_services::former(&state, &config, &entries(now), &[].into());
             let pairs = former.renamed.iter().map(|(new, old)| format!("{new}<{old}"));
             assert_eq!(pairs.collect::<Vec<_>>().join(" "), renamed, "{before} -> {now}");
             let gone: Vec<&str> = former.removed.iter().map(String::as_str).collect();
             assert_eq!(gone.join(" "), removed, "{before} -> {now}");
             let other = dir.path().join("other");
             assert_eq!(
-                known_services::former(&state, &other, &entries(now)),
+                known_services::former(&state, &other, &entries(now), &[].into()),
                 FormerServices::default(),
                 "of another file"
             );

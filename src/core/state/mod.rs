@@ -28,7 +28,7 @@ pub use images::PulledTag;
 pub use images::builds::{BaseImages, BuildParts, BuiltImage, Recipe};
 pub use images::seen_tags::SeenTag;
 pub use images::silent_registries::{Silence, Silences};
-pub use known_services::{ComposeFilesByService, FormerServices};
+pub use known_services::FormerServices;
 pub use pause::Pause;
 pub use record::Record;
 pub use record::attempt::Attempt;

@@ -144,7 +144,7 @@ fn with_pack<T>(
         )));
     }
     let clients = host.passes.clients(&config, &host.stop);
-    let intake = PushIntake::open_for(&clients, &config, &pack.commit).map_err(refuse)?;
+    let intake = PushIntake::open(&clients, &config, &pack.commit).map_err(refuse)?;
     // Without a base the sender has found no common commit. A plan leaves the repository alone.
     if pack.bases.is_empty() && request.head.path == PUSH {
         intake.catch_up().map_err(refuse)?;

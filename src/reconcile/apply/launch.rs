@@ -284,7 +284,7 @@ pub(super) fn open_view(
     if rules.is_empty() {
         return Ok(None);
     }
-    EngineView::with(clients.engine()?, rules, timeout).map(Some).map_err(|cause| {
+    EngineView::open(clients.engine()?, rules, timeout).map(Some).map_err(|cause| {
         let message = format!("cannot open a socket to hide containers from compose: {cause}");
         Problem::setup(Cause::TempDir, message, "make the temporary directory writable")
     })

@@ -127,7 +127,7 @@ impl Context<'_> {
         // Read the state directory afresh, because a preview's view of it has a renamed service
         // under its new name already.
         let (config, state) = (self.config, &StateDir::at(&self.config.state_dir));
-        let former = known_services::former_with_heirs(
+        let former = known_services::former(
             state,
             &config.path,
             &config.identifying_files(),

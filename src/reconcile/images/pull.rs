@@ -161,7 +161,7 @@ impl Running {
         };
         Ok(Running {
             keeps_tag,
-            pull: ImagePull::start_for(clients.engine()?, &image, platform, auth.as_ref(), began)?,
+            pull: ImagePull::start(clients.engine()?, &image, platform, auth.as_ref(), began)?,
             began,
             downloads: count_download(0),
             spare_for_guess: None,

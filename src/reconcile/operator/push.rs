@@ -44,17 +44,12 @@ pub struct PushIntake<'a> {
 }
 
 impl<'a> PushIntake<'a> {
-    /// Opens the repository. A host without one, and without a remote, gets a blank one.
+    /// Opens the repository for a push of the commit `id`. A host without one, and without a remote, gets
+    /// a blank one, with the hash algorithm that this id has.
     ///
     /// # Errors
     /// Fails if the repository or the state directory is unusable, or others could write to them.
-    pub fn open(clients: &'a Clients<'a>, config: &'a Config) -> Result<PushIntake<'a>, Problem> {
-        PushIntake::open_or_create(clients, config, ObjectFormat::Sha1)
-    }
-
-    /// As [`PushIntake::open`], for a push of the commit `id`. A blank repository gets the hash
-    /// algorithm that this id has.
-    pub fn open_for(
+    pub fn open(
         clients: &'a Clients<'a>,
         config: &'a Config,
         id: &str,
@@ -81,7 +76,7 @@ impl<'a> PushIntake<'a> {
                         Some(PushFollow::Both | PushFollow::Branch)
                     ) =>
             {
-                git::push::blank::create_with(
+                git::push::blank::create(
                     format,
                     &config.repo.dir,
                     deadline,

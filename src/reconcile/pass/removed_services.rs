@@ -25,12 +25,7 @@ use renew_core::state::{FormerServices, Record, StateDir, known_services};
 
 /// Returns the services that were removed from the configuration or renamed.
 pub fn former(config: &Config, state: &StateDir) -> FormerServices {
-    known_services::former_with_heirs(
-        state,
-        &config.path,
-        &config.identifying_files(),
-        &config.heirs(),
-    )
+    known_services::former(state, &config.path, &config.identifying_files(), &config.heirs())
 }
 
 /// Opens the state directory for a preview. A renamed service reads the state of its old name.

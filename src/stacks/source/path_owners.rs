@@ -124,7 +124,7 @@ impl Ownership {
             .extend(left_running::load(state).into_values().flat_map(|left| left.mounted));
         // Find further removed services by comparing the configuration with the stored list of
         // service names. A service that goes on under a new name (its heir) is not among them.
-        let former = known_services::former_with_heirs(
+        let former = known_services::former(
             state,
             &config.path,
             &config.identifying_files(),

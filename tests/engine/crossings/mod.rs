@@ -82,9 +82,10 @@ fn the_selection_of_pairs_misses_none() {
 #[test]
 fn every_reason_to_wait_has_a_row() {
     let mut in_product = BTreeSet::new();
-    for (file, name) in
-        [("decide/effective_version/why.rs", "Why"), ("reconcile/preflight/vetoes.rs", "Source")]
-    {
+    for (file, name) in [
+        ("core/decide/effective_version/why.rs", "Why"),
+        ("reconcile/preflight/vetoes.rs", "Source"),
+    ] {
         let path = project().join("src").join(file);
         let source = std::fs::read_to_string(path).expect("the source");
         let (_, body) = source.split_once(&format!(" enum {name} {{")).expect("the enum");

@@ -8,7 +8,7 @@ use renew_base::problem::foreign::hints::diagnose;
 use renew_clients::docker::engine::client::parse_version;
 use renew_clients::docker::engine::containers::logs::unframed;
 use renew_clients::docker::engine::distribution::read_answer;
-use renew_clients::docker::engine::events::{event, parse_events};
+use renew_clients::docker::engine::events::parse_events;
 use renew_clients::docker::engine::pull::Layers;
 use renew_clients::docker::engine::types::{
     Container, Image, Info, Inspected, NetworkInspected, Platform,
@@ -87,7 +87,7 @@ fn answer(input: &[u8]) -> Option<u64> {
 /// A stream of documents or of frames.
 fn stream(input: &[u8]) -> Option<u64> {
     assert!(unframed(input).len() <= input.len(), "frames have what was in them");
-    let events: Vec<_> = parse_events(input).filter_map(event).collect();
+    let events: Vec<_> = parse_events(input).map(|it| (it.action, it.time_nano)).collect();
     let image = Reference::parse("registry.example/web:1").unwrap();
     let (mut layers, mut steps) = (Layers::default(), Vec::new());
     let end = input.split(|byte| *byte == b'\n').find_map(|line| {

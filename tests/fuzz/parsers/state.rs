@@ -12,8 +12,8 @@ use renew_core::state::events::reported;
 use renew_core::state::images::{manifests, silent_registries};
 use renew_core::state::repository::{clean_tree, commits, local_work};
 use renew_core::state::runs::{anchors, pass_problems, skipped};
-use renew_core::state::{ComposeFilesByService, Record, StateDir};
 use renew_core::state::{History, known_services, pause, releases};
+use renew_core::state::{Record, StateDir};
 
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "state-file",
@@ -104,7 +104,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
         manifests::find::<serde_json::Value>(&state, "key"),
         clean_tree::load(&state, ""),
         (footprint::load_unchanged(&state, ""), footprint::all(&state).count()),
-        known_services::former(&state, Path::new("/srv/renew.json"), &ComposeFilesByService::new()),
+        known_services::former(&state, Path::new("/srv/renew.json"), &[].into(), &[].into()),
         (commits::head(&state), commits::accepted(&state), commits::first_head(&state)),
     );
     let is_json = serde_json::from_slice::<serde_json::Value>(input).is_ok();

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use renew_base::sys::env;
 use renew_base::sys::exec::Cancel;
-use renew_base::sys::net::dns::{BoundedResolver, NameError};
+use renew_base::sys::net::dns::{BoundedResolver, NameError, Permits};
 use renew_base::sys::net::http::{Client, Via};
 use renew_base::sys::time::clock::{Clock, SystemClock};
 use renew_clients::health::{
@@ -234,7 +234,7 @@ fn a_resolver_that_never_answers_costs_no_more_than_the_timeout() {
             std::thread::sleep(LONG * 3);
             Ok(Vec::new())
         },
-        3,
+        Permits::new(3).into(),
     );
     let urls = ["http://a.test/", "http://b.test/", "http://c.test/", "http://d.test/"];
     let targets: Vec<HealthUrl> = urls.iter().map(|url| HealthUrl::new(url)).collect();

@@ -40,7 +40,7 @@ fn ten_thousand_services_are_scheduled_within_the_budget() {
             took
         })
         .min();
-    assert_eq!(agenda.len(), SERVICES);
+    assert!((0..SERVICES).all(|id| agenda.next_of(&id).is_some()));
     assert!(best.is_some_and(|best| best < BOUND), "{best:?} for {SERVICES} services");
 }
 

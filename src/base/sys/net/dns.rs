@@ -73,15 +73,15 @@ impl BoundedResolver {
     pub fn system() -> BoundedResolver {
         static PERMITS: LazyLock<Arc<Permits>> =
             LazyLock::new(|| Arc::new(Permits::new(LOOKUPS_MAX)));
-        BoundedResolver { lookup: Arc::new(ask_system), permits: PERMITS.clone() }
+        BoundedResolver::new(ask_system, PERMITS.clone())
     }
 
-    /// Another resolver, with at most `most` look-ups in flight.
+    /// A resolver that needs one of the `permits` for each look-up in flight.
     pub fn new(
         lookup: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static,
-        most: usize,
+        permits: Arc<Permits>,
     ) -> BoundedResolver {
-        BoundedResolver { lookup: Arc::new(lookup), permits: Arc::new(Permits::new(most)) }
+        BoundedResolver { lookup: Arc::new(lookup), permits }
     }
 }
 
@@ -123,14 +123,14 @@ fn ask_system(host: &str) -> io::Result<Vec<IpAddr>> {
 }
 
 /// A number of permits.
-struct Permits {
+pub struct Permits {
     most: usize,
     free: Mutex<usize>,
     freed: Condvar,
 }
 
 impl Permits {
-    fn new(most: usize) -> Permits {
+    pub fn new(most: usize) -> Permits {
         Permits { most, free: Mutex::new(most), freed: Condvar::new() }
     }
 

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::client::{Engine, refusal};
-use super::containers::PROJECT;
 use super::error::EngineError;
 use super::types::ContainerId;
 use super::wire;
@@ -15,49 +14,6 @@ use renew_base::sys::net::http::escape;
 
 /// The label with the name of a compose service.
 pub(super) const SERVICE: &str = "com.docker.compose.service";
-
-/// An exit or a start of a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ContainerEvent {
-    /// The container.
-    pub container: ContainerId,
-    /// Its compose service.
-    pub compose_service: String,
-    /// The kind of event.
-    pub kind: EventKind,
-    /// The time of the event.
-    pub at: DateTime<Utc>,
-}
-
-/// The kind of a [`ContainerEvent`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EventKind {
-    /// The container exited.
-    Died,
-    /// The container started.
-    Started,
-}
-
-/// Lists the exits and starts of a project's containers between two instants, oldest first.
-///
-/// # Errors
-/// See [`EngineError`].
-pub fn project_events(
-    engine: &Engine,
-    project: &str,
-    since: DateTime<Utc>,
-    until: DateTime<Utc>,
-) -> Result<Vec<ContainerEvent>, EngineError> {
-    let filters = serde_json::json!({
-        "type": ["container"],
-        "event": ["die", "died", "start"], // Podman filters `die` by the name `died`.
-        "label": [format!("{PROJECT}={project}")],
-    });
-    let body = fetch(engine, &filtered_path(&filters, since, until))?;
-    let mut events: Vec<ContainerEvent> = parse_events(&body).filter_map(event).collect();
-    events.sort_by_key(|event| event.at);
-    Ok(events)
-}
 
 /// Returns the time of the oldest event that the engine remembers. `now` must not be in the future,
 /// or the engine waits until then.
@@ -70,20 +26,6 @@ pub fn first_event_time(
 ) -> Result<Option<DateTime<Utc>>, EngineError> {
     let body = fetch(engine, &format!("/events?since=1&until={}", instant(now)))?;
     Ok(parse_events(&body).map(|event| DateTime::from_timestamp_nanos(event.time_nano)).min())
-}
-
-/// Returns true if the engine remembers a `stop` of the container between two instants.
-///
-/// # Errors
-/// See [`EngineError`].
-pub fn has_stop_event(
-    engine: &Engine,
-    id: &ContainerId,
-    since: DateTime<Utc>,
-    until: DateTime<Utc>,
-) -> Result<bool, EngineError> {
-    let filters = serde_json::json!({"container": [id.as_str()], "event": ["stop"]});
-    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
 }
 
 /// Returns true if the engine remembers that the kernel has killed a process of the container for
@@ -289,55 +231,13 @@ pub fn parse_events(body: &[u8]) -> impl Iterator<Item = wire::Event> {
     serde_json::Deserializer::from_slice(body).into_iter().map_while(Result::ok)
 }
 
-pub fn event(raw: wire::Event) -> Option<ContainerEvent> {
-    let kind = match raw.action.as_str() {
-        "die" => EventKind::Died,
-        "start" => EventKind::Started,
-        _ => return None,
-    };
-    let compose_service = raw.actor.attributes.get(SERVICE)?.clone();
-    Some(ContainerEvent {
-        container: ContainerId(raw.actor.id),
-        compose_service,
-        kind,
-        at: DateTime::from_timestamp_nanos(raw.time_nano),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use chrono::{DateTime, TimeDelta};
+    use chrono::DateTime;
     use serde_json::json;
 
-    use super::{ContainerEvent, EventKind};
     use crate::docker::engine::tests::engine;
     use renew_test_kit::fake_http::answer;
-
-    const TOLD: &str = r#"{"Type":"container","Action":"start","timeNano":2000000005,"Actor":{"ID":"b",
-        "Attributes":{"com.docker.compose.service":"web"}}}
-    {"Type":"container","Action":"die","timeNano":1000000000,"Actor":{"ID":"a",
-        "Attributes":{"com.docker.compose.service":"web","exitCode":"0"}}}
-    {"Type":"container","Action":"die","timeNano":1000000000,"Actor":{"ID":"c","Attributes":null}}
-    "#;
-
-    #[test]
-    fn ends_and_starts_are_read_in_their_order() {
-        let (_dir, log, engine) = engine("1.41", |_, out| answer(out, 200, &[], TOLD));
-        let at = |ns| DateTime::UNIX_EPOCH + TimeDelta::nanoseconds(ns);
-        let found =
-            super::project_events(&engine.unwrap(), "shop", at(0), at(3_000_000_000)).unwrap();
-        let web = |id: &str, kind, ns| ContainerEvent {
-            container: super::ContainerId(id.to_owned()),
-            compose_service: "web".to_owned(),
-            kind,
-            at: at(ns),
-        };
-        let expected =
-            [web("a", EventKind::Died, 1_000_000_000), web("b", EventKind::Started, 2_000_000_005)];
-        assert_eq!(found, expected);
-        let asked = log.lines();
-        assert!(asked.iter().any(|line| line.contains("since=0.000000000&until=3.0")), "{asked:?}");
-    }
 
     #[test]
     fn a_trail_changes_with_the_events_of_others_and_with_a_forgotten_one() {

@@ -18,7 +18,7 @@ mod view;
 mod visits;
 pub mod wire;
 
-pub use client::{DEFAULT_HOST, Engine, EngineTimeouts};
+pub use client::{DEFAULT_HOST, Engine};
 pub use containers::archive::{ContainerFile, FileStart};
 pub use containers::exec::{ExecId, exec_exit_code, start_exec};
 pub use containers::helper::{create_helper, remove_helper};
@@ -32,7 +32,7 @@ pub use containers::written::{Written, written_paths};
 pub use distribution::DigestLookup;
 pub use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;
-pub use events::{ContainerEvent, EventKind, first_event_time, has_stop_event, project_events};
+pub use events::first_event_time;
 pub use events::{
     Ending, Trail, ending, has_oom_event, has_start_event, past_runs, signal_times, thaw_times,
     trail,
@@ -42,9 +42,8 @@ pub use removals::{Removal, removals, was_pruned};
 pub use resources::ImageOrigin;
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
-    AddressPool, BoundVolume, Container, ContainerId, ContainerMount, Environment, HealthStatus,
-    Healthcheck, Image, ImageId, Info, InsecureRegistries, Inspected, Network, NetworkInspected,
-    Platform, RestartPolicy, State,
+    AddressPool, Container, ContainerId, ContainerMount, HealthStatus, Healthcheck, Image, ImageId,
+    Info, InsecureRegistries, Inspected, Network, NetworkInspected, Platform, RestartPolicy, State,
 };
 pub use types::{BUILD_MARKS, SECOND_TAGS, WAITING_TAGS};
 pub use view::EngineView;

@@ -106,21 +106,11 @@ pub struct ImagePull {
 }
 
 impl ImagePull {
-    /// Asks the engine to pull an image.
+    /// Asks the engine to pull an image, for a `platform` that need not be the host's.
     ///
     /// # Errors
     /// Fails if the engine does not accept the request.
     pub fn start(
-        engine: &Engine,
-        reference: &Named,
-        auth: Option<&RegistryAuth>,
-        now: Duration,
-    ) -> Result<ImagePull, PullError> {
-        ImagePull::start_for(engine, reference, None, auth, now)
-    }
-
-    /// Like [`ImagePull::start`], for a `platform` that need not be the host's.
-    pub fn start_for(
         engine: &Engine,
         reference: &Named,
         platform: Option<&str>,

@@ -75,17 +75,12 @@ pub enum ImageStore {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InsecureRegistries {
     /// By `host:port`.
-    pub(super) needs_certificate: BTreeMap<String, bool>,
+    pub needs_certificate: BTreeMap<String, bool>,
     /// Address blocks of insecure registries.
-    pub(super) blocks: Vec<Cidr>,
+    pub blocks: Vec<Cidr>,
 }
 
 impl InsecureRegistries {
-    /// Creates the list. Registries are named by `host:port`.
-    pub fn new(needs_certificate: BTreeMap<String, bool>, blocks: Vec<Cidr>) -> InsecureRegistries {
-        InsecureRegistries { needs_certificate, blocks }
-    }
-
     /// Returns true if the engine accepts an unverified certificate or plain http from this
     /// registry (`host` or `host:port`). As in docker, that always holds for loopback. Names are
     /// not resolved: a name whose address lies in a listed block must be listed itself.
@@ -442,13 +437,6 @@ pub struct Image {
 }
 
 impl Image {
-    /// Returns true if the image was pulled from, or pushed to, this repository under this digest.
-    /// See [`crate::docker::reference::Named::familiar_name`].
-    pub fn has_digest(&self, familiar_name: &str, digest: &Digest) -> bool {
-        let wanted = format!("{familiar_name}@{digest}");
-        self.repo_digests.contains(&wanted)
-    }
-
     /// The digest of an image in the containerd store, which is also its id. That store lists it
     /// among the `repo_digests` even if no registry has ever had the image.
     pub fn unproven_digest(&self) -> Option<Digest> {

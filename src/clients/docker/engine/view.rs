@@ -71,20 +71,11 @@ struct Relay {
 }
 
 impl EngineView {
-    /// Opens a view without the `hidden` containers. A connection ends after `timeout` of silence.
+    /// Opens a view with these `rules`. A connection ends after `timeout` of silence.
     ///
     /// # Errors
     /// Fails if the socket or its thread cannot be created.
-    pub fn open(
-        engine: &Engine,
-        hidden: BTreeSet<ContainerId>,
-        timeout: Duration,
-    ) -> io::Result<EngineView> {
-        EngineView::with(engine, ViewRules { containers: hidden, ..ViewRules::default() }, timeout)
-    }
-
-    /// Like [`EngineView::open`], with any rules.
-    pub fn with(engine: &Engine, rules: ViewRules, timeout: Duration) -> io::Result<EngineView> {
+    pub fn open(engine: &Engine, rules: ViewRules, timeout: Duration) -> io::Result<EngineView> {
         // The state directory may be too deep for the 108 bytes of a socket address (unix(7)).
         let folder = TempDir::create_in(&temp_dir())?;
         let path = folder.path().join("engine.sock");

@@ -15,16 +15,11 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::exec::Exec;
 
-/// Creates a git directory for SHA-1 in `dir`, completely or not at all.
+/// Creates a git directory in `dir`, completely or not at all.
 ///
 /// # Errors
 /// Fails if other users could replace `dir`, or it cannot be written.
-pub fn create(dir: &Path, deadline: Duration, exec: &dyn Exec) -> Result<(), Problem> {
-    create_with(ObjectFormat::Sha1, dir, deadline, exec)
-}
-
-/// As [`create`], for any format.
-pub fn create_with(
+pub fn create(
     format: ObjectFormat,
     dir: &Path,
     deadline: Duration,

@@ -78,13 +78,6 @@ impl SavedWork {
     }
 }
 
-impl LocalWork {
-    /// Returns true if there are neither edits nor commits.
-    pub fn is_empty(&self) -> bool {
-        self.edited.is_empty() && self.commits.is_empty()
-    }
-}
-
 /// Lists the local edits and commits that a move would destroy. Changes nothing.
 ///
 /// # Errors

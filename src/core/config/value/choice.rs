@@ -17,6 +17,7 @@ macro_rules! choices {
             pub const WORDS: &[&str] = &[$($word),+];
 
             /// The word of this choice.
+            #[allow(dead_code, reason = "not every choice is printed")]
             pub fn word(self) -> &'static str {
                 match self { $($name::$variant => $word,)+ }
             }

@@ -320,11 +320,6 @@ impl<Z: TimeZone> Scheduler<Z> {
         self.splayed.next_of(service).or_else(|| Some(self.agenda.next_of(service)? + self.splay))
     }
 
-    /// The services that run now.
-    pub fn running(&self) -> impl Iterator<Item = &str> {
-        self.running.keys().map(String::as_str)
-    }
-
     /// Returns true if the run of a service began after a fault, whatever its trigger is.
     pub fn heals(&self, service: &str) -> bool {
         self.running.get(service).is_some_and(|running| running.heals)

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use super::{BoundedResolver, NameError, NameResolver, names_of};
+use super::{BoundedResolver, NameError, NameResolver, Permits, names_of};
 
 const SHORT: Duration = Duration::from_millis(50);
 const LONG: Duration = Duration::from_secs(20);
@@ -17,7 +17,10 @@ fn address(text: &str) -> Vec<IpAddr> {
 
 #[test]
 fn an_address_is_its_own_answer() {
-    let names = BoundedResolver::new(|_| panic!("a resolver was asked for an address"), 1);
+    let names = BoundedResolver::new(
+        |_| panic!("a resolver was asked for an address"),
+        Permits::new(1).into(),
+    );
     for text in ["127.0.0.2", "::1", "2001:db8::1"] {
         assert_eq!(names.addresses(text, SHORT), Ok(address(text)));
     }
@@ -41,7 +44,7 @@ fn answers_and_errors_of_the_resolver_are_passed_on() {
             "bad" => panic!("a resolver that breaks"),
             _ => Err(io::Error::other("no such host")),
         },
-        1,
+        Permits::new(1).into(),
     );
     assert_eq!(names.addresses("a", LONG), Ok(address("192.0.2.1")));
     for (name, why) in
@@ -64,7 +67,7 @@ fn a_resolver_that_never_answers_costs_a_bounded_number_of_threads() {
             let _ = gate.lock().unwrap().recv();
             Ok(address("192.0.2.9"))
         },
-        2,
+        Permits::new(2).into(),
     );
     for _ in 0..2 {
         assert_eq!(names.addresses("slow", SHORT), Err(NameError::Timeout(SHORT)));

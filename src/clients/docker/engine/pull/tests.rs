@@ -28,7 +28,7 @@ fn pull(
     let (_dir, log, engine) = engine("1.41", script);
     let reference = Reference::parse(reference).unwrap();
     let (named, now) = (reference.named().unwrap(), Duration::ZERO);
-    let mut pull = ImagePull::start(&engine.unwrap(), named, auth, now).unwrap();
+    let mut pull = ImagePull::start(&engine.unwrap(), named, None, auth, now).unwrap();
     let result =
         wait_for("the end of the pull", || match pull.poll(now, STALL, &Cancel::default()) {
             Ok(is_complete) => is_complete.then(|| Ok(pull.progress())),
@@ -58,7 +58,7 @@ impl ScriptedPull {
         });
         let reference = Reference::parse("a").unwrap();
         let named = reference.named().unwrap();
-        let pull = ImagePull::start(&engine.unwrap(), named, None, Duration::ZERO).unwrap();
+        let pull = ImagePull::start(&engine.unwrap(), named, None, None, Duration::ZERO).unwrap();
         ScriptedPull { pull, lines, written, _dir }
     }
 

@@ -70,7 +70,7 @@ fn many_images_in_one_request() {
         .collect();
     assert_eq!(ids, ["sha256:1", "sha256:1", "-", "-", "sha256:9", "sha256:1", "sha256:1"]);
     let nginx = found[&references[0]].as_ref().unwrap();
-    assert!(nginx.has_digest("nginx", &digest) && !nginx.has_digest("other", &digest));
+    assert!(nginx.repo_digests.contains(&format!("nginx@{digest}")));
     assert_eq!(nginx.size, 5);
     let by_id = found[&references[4]].as_ref().unwrap();
     assert_eq!(by_id.architecture.as_deref(), Some("amd64"));

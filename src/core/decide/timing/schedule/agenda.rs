@@ -58,16 +58,6 @@ impl<Id: Ord + Clone> Agenda<Id> {
         self.times.get(id).copied()
     }
 
-    /// The number of scheduled ids.
-    pub fn len(&self) -> usize {
-        self.times.len()
-    }
-
-    /// Returns true if nothing is scheduled.
-    pub fn is_empty(&self) -> bool {
-        self.times.is_empty()
-    }
-
     /// Removes and returns the ids that are due at `now`, earliest first. Each id comes once, so
     /// ticks missed during a suspend or a clock step become one run.
     pub fn pop_due(&mut self, now: DateTime<Utc>) -> Vec<Id> {
@@ -111,7 +101,7 @@ mod tests {
         assert_eq!(agenda.next(), Some((at(5), &"b")));
         assert_eq!(agenda.pop_due(at(4)), Vec::<&str>::new());
         assert_eq!(agenda.pop_due(at(9)), ["b", "c", "a"]);
-        assert!(agenda.is_empty());
+        assert!(agenda.times.is_empty());
         assert_eq!(agenda.next(), None);
     }
 
@@ -120,7 +110,7 @@ mod tests {
         let mut agenda = Agenda::default();
         agenda.insert(1, at(5));
         agenda.insert(1, at(8));
-        assert_eq!((agenda.len(), agenda.next_of(&1)), (1, Some(at(8))));
+        assert_eq!((agenda.times.len(), agenda.next_of(&1)), (1, Some(at(8))));
         assert_eq!(agenda.pop_due(at(6)), Vec::<i32>::new());
         assert_eq!(agenda.remove(&1), Some(at(8)));
         assert_eq!(agenda.remove(&1), None);
@@ -135,7 +125,7 @@ mod tests {
         }
         agenda.reschedule(|id| (*id != 2).then(|| at(100 - i64::from(*id))));
         assert_eq!(agenda.next(), Some((at(97), &3)));
-        assert_eq!((agenda.len(), agenda.next_of(&2)), (2, None));
+        assert_eq!((agenda.times.len(), agenda.next_of(&2)), (2, None));
         assert_eq!(agenda.pop_due(at(1_000)), [3, 1]);
     }
 }
