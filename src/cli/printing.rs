@@ -1,7 +1,7 @@
 //! What the commands print: reports, tables, help, progress and the log.
 
 pub(super) mod diagnostics;
-pub(super) mod group;
+pub mod group;
 pub(super) mod help;
 pub(super) mod last_output;
 pub(super) mod live_line;
@@ -11,6 +11,6 @@ pub(super) mod progress;
 pub(super) mod quiet;
 pub(super) mod releases;
 pub(super) mod render;
-pub(super) mod screen;
+pub mod screen;
 pub(super) mod table;
 pub(super) mod untrusted_text;

@@ -32,7 +32,7 @@ pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {
             }
             let mut found = search(engine, clients.clock, container, limit).found;
             found.retain(|it| {
-                !record.pending.disposable.contains(&it.fingerprint(&container.key()))
+                !record.disposable_databases.contains(&it.fingerprint(&container.key()))
             });
             if found.is_empty() {
                 continue;

@@ -152,7 +152,7 @@ impl Observation {
         clients: &Clients<'_>,
         service: &Service,
     ) -> Result<Vec<&Container>, Problem> {
-        let mut baseline = self.record.pending.baseline.clone();
+        let mut baseline = self.record.health_baseline.clone();
         crash_loop::looping(clients, &self.containers, service.verify.soak, &mut baseline)
     }
 
@@ -246,7 +246,7 @@ pub fn observe(
     let scope = ImageScope { clients, service, stacks, desired, fallback, containers: &containers };
     let images = images_of(scope, &facts, &mut record)?;
     // Keep the findings about exited containers, and collect the remaining facts.
-    (record.stopped, record.left_down) = (notes.stopped, notes.left_down);
+    (record.stopped_by_hand, record.left_down) = (notes.stopped, notes.left_down);
     let unhealthy = health::to_recreate(clients, desired, &record, &containers, &unverified)?;
     let mut begun = begun_changes(&record, &facts, &outgoing, &unverified);
     begun.extend(stopped_orphans.unfinished(&containers, &facts, &record, &declared));

@@ -35,8 +35,8 @@ use renew_core::state::runs::running_change::RunningChange;
 use renew_core::state::runs::wanted_rollback;
 use renew_core::state::sites::KnownSites;
 use renew_core::state::{
-    Attempt, CopyStage, DataCopy, Delays, Hold, OrderStage, Record, Release, RollbackOrder,
-    ServiceLock, StateDir, releases,
+    Attempt, Delays, Hold, OrderStage, Record, Release, RollbackOrder, ServiceLock, StateDir,
+    cancel_unbegun_restore, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -52,7 +52,7 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
     record.quarantine.clear();
     record.delays = Delays::default();
     // The crashes so far no longer count against the containers that have failed.
-    record.pending.baseline.forgive_crashes();
+    record.health_baseline.forgive_crashes();
     end_hold(&mut record);
     state.store(&lock, &record)?;
     Ok(record != before)
@@ -87,22 +87,7 @@ pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
 
 /// Ends the hold and the order of a record. Returns that hold, or else the one that was ordered.
 fn end_hold(record: &mut Record) -> Option<Hold> {
-    // An earlier version of renew stored no order. It stored a hold, and marked the snapshots as
-    // `Restoring`. If none of them has taken the place of its data yet (`is_back`), that restore is
-    // cancelled. Snapshots of that version are known by their empty `writers`.
-    if record.order.is_none()
-        && record.hold.is_some()
-        && !record.data.at(CopyStage::Restoring).any(DataCopy::is_back)
-    {
-        let unbegun = record
-            .data
-            .copies
-            .iter_mut()
-            .filter(|it| it.stage == CopyStage::Restoring && it.writers.is_empty());
-        if unbegun.map(|snapshot| snapshot.stage = CopyStage::Kept).count() > 0 {
-            record.data.removed.clear();
-        }
-    }
+    cancel_unbegun_restore(record);
     let ordered = record.order.take().map(|it| Hold { release: it.release, since: it.since });
     record.hold.take().or(ordered)
 }
@@ -157,7 +142,7 @@ pub fn announce_rollback(
         || KnownSites::of(&state, service).is_ok_and(|it| it.touched().next().is_some());
     let is_changing = before_change.is_some() || has_unreleased_attempt(&record);
     if change.by.is_alive()
-        && (is_changing || record.pending.sites.is_some() || awaits_site())
+        && (is_changing || record.sites_before.is_some() || awaits_site())
         && find_release(&state, service, &record, release_id).is_ok()
     {
         wanted_rollback::post(&state, service, now);
@@ -348,7 +333,7 @@ fn has_unreleased_attempt(record: &Record) -> bool {
 
 /// Returns true if a change without an attempt, such as a signal, has begun and has no verdict.
 fn has_unreleased_signal(record: &Record) -> bool {
-    record.attempts.is_empty() && record.pending.sites.is_some()
+    record.attempts.is_empty() && record.sites_before.is_some()
 }
 
 /// Refuses a rollback after another one: the operator hardly means to go back twice.

@@ -47,13 +47,13 @@ pub use deployment::Deployment;
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
     // Entries and attempts are rebuilt. Notes on stops, approvals and images come from the run.
     let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
-    let stopped = deployment.observation.record.stopped.clone();
+    let stopped_by_hand = deployment.observation.record.stopped_by_hand.clone();
     let left_down = deployment.observation.record.left_down.clone();
     let look = deployment.observation.record.look.clone();
-    let mut record = Record { projects, attempts, stopped, left_down, look, ..old.clone() };
+    let mut record = Record { projects, attempts, stopped_by_hand, left_down, look, ..old.clone() };
     record.approvals.clone_from(&deployment.observation.record.approvals);
-    record.pending.searched.clone_from(&deployment.observation.record.pending.searched);
-    record.pending.spared.clone_from(&deployment.observation.record.pending.spared);
+    record.layer_databases.clone_from(&deployment.observation.record.layer_databases);
+    record.spared_by_upgrade.clone_from(&deployment.observation.record.spared_by_upgrade);
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);
     record.images.from_registry.clone_from(&seen.from_registry);
@@ -97,7 +97,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     }
     carry_over_leaving(&mut record, old, deployment);
     carry_over_renamed(&mut record, old, deployment);
-    record.left = left_running(old, &record, deployment);
+    record.orphans = left_running(old, &record, deployment);
     deployment.stacks.contained.iter().for_each(|limits| limits.note_volumes(&mut record));
     // The repository paths in use stay if git's compose files do not resolve.
     if deployment.stacks.resolve_error.is_none() {

@@ -91,7 +91,7 @@ fn has_failed_blindly(config: &Config, run: &ServiceReport) -> bool {
     let record = || StateDir::at(&config.state_dir).record(&run.name);
     !matches!(run.result, Some(Outcome::Paused | Outcome::Skipped))
         && !is_of_engine
-        && record().is_ok_and(|it| !it.pending.baseline.checks.passed.is_empty())
+        && record().is_ok_and(|it| !it.health_baseline.checks.passed.is_empty())
 }
 
 fn poll(clients: &Clients<'_>, config: &Config, services: &[&Service]) -> Option<Duration> {

@@ -387,7 +387,7 @@ impl ServiceStatus {
             unasked: &self.history.unasked,
             unmoved: &self.record.pending.unmoved,
             approval: self.record.approvals.request.as_ref(),
-            acceptance: self.record.pending.consent.request.as_ref(),
+            acceptance: self.record.consent.request.as_ref(),
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
             building: self.building.as_ref(),

@@ -59,7 +59,7 @@ pub(super) fn of_removed(name: &str, record: &Record) -> Option<Attention> {
 
 /// Warns the services whose tags another has moved, unless a run of their own has done so.
 pub(super) fn of_shared_tags(services: &[ServiceStatus]) -> Vec<Attention> {
-    let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.pending.shared_tags.clone()));
+    let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.shared_tags.clone()));
     let mut warnings = Vec::new();
     for ServiceStatus { name, record, history, .. } in services {
         if let Some(warning) = record.warning_of(name, &tags)

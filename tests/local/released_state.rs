@@ -41,6 +41,8 @@ fn every_key_and_value_is_written_back() {
     }
     // This only kept cron from mailing a fault twice, which the summary of events has taken over.
     losses.retain(|loss| !loss.starts_with("95a612ae/said.json/faults:"));
+    // No release after 63e57174 has read this.
+    losses.retain(|loss| !loss.contains("/probation/ran_before:"));
     assert!(losses.is_empty(), "{}", losses.join("\n"));
 }
 

@@ -303,8 +303,7 @@ fn compares_text(line: &str) -> bool {
 
 /// The files that may read renew's own sentences, each with the reason.
 const READS_PROSE: &[(&str, &str)] = &[
-    ("decide/plan/detail.rs", "reads the histories of earlier releases"),
-    ("state/history.rs", "reads the histories of earlier releases"),
+    ("state/stored/history.rs", "reads the histories of earlier releases"),
     ("decide/repeat.rs", "makes the fingerprint of a message"),
     ("state/snapshots.rs", "shortens a line that the history has only as text"),
     ("cli/push/results.rs", "shortens a message for a table"),
@@ -334,8 +333,6 @@ fn reads_prose(line: &str) -> bool {
     // `Detail` is the verbosity of the output.
     has_any(&[".message", ".detail"], &[" ==", " !="]) && !line.contains("Detail::")
         || has_any(&sentences, &searches)
-        || line.contains("DetailKind::")
-        || line.contains("changed_keys_in(")
 }
 
 #[test]

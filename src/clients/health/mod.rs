@@ -13,7 +13,7 @@ use renew_core::decide::gate::{
     GateFacts, Judgement, LocalCondition, LocalUrl, Peer, Stopping, decide, local_condition,
 };
 
-mod own;
+pub mod own;
 mod peers;
 mod probe;
 mod site;

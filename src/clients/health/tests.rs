@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use self::world::{FakeClock, Host, PATIENCE};
-use super::{GateQuery, HealthUrl, Own, OwnBy, ProbeFailure, ProbeResult, Prober, UrlHistory};
+use super::own::{Own, OwnBy};
+use super::{GateQuery, HealthUrl, ProbeFailure, ProbeResult, Prober, UrlHistory};
 use renew_base::problem::Trouble;
 use renew_base::sys::exec::Cancel;
 use renew_base::sys::net::dns::{NameError, NameResolver};

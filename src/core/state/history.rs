@@ -19,7 +19,7 @@ use super::storage::file::{FileFormat, StateFile};
 use super::storage::locks::ServiceLock;
 use super::storage::stored_key::StoredKey;
 use crate::decide::outcome::{Gate, Outcome};
-use crate::decide::plan::{DetailKind, Reason, ServiceKey, Step, changed_keys_in};
+use crate::decide::plan::{Reason, ServiceKey, Step};
 use crate::decide::version::VersionChange;
 use renew_base::problem::Problem;
 use renew_base::secrets::hide;
@@ -250,22 +250,6 @@ pub struct PastAction {
     /// The keys of the definition that changed together with the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_keys: Option<String>,
-}
-
-impl PastAction {
-    /// Returns true if the container was recreated from a good release.
-    pub fn has_gone_back(&self) -> bool {
-        self.went_back
-            .unwrap_or_else(|| DetailKind::from_text(&self.detail) == DetailKind::WentBack)
-    }
-
-    /// The keys of the definition that changed together with the image.
-    pub fn keys_beside_image(&self) -> Option<&str> {
-        match self.went_back {
-            Some(_) => self.changed_keys.as_deref(),
-            None => changed_keys_in(&self.detail),
-        }
-    }
 }
 
 /// The image of a compose service before and after.

@@ -19,6 +19,7 @@ pub mod self_update;
 pub mod sites;
 pub mod snapshots;
 mod storage;
+mod stored;
 
 pub use cache::footprint::Footprint;
 pub use cache::{Resolved, UnsetVariable};
@@ -45,3 +46,4 @@ pub use storage::dir::{STACKS_MAX, StateDir};
 pub use storage::locks::ServiceLock;
 pub use storage::store::Loaded;
 pub use storage::stored_key::StoredKey;
+pub use stored::copies::cancel_unbegun_restore;

@@ -27,15 +27,19 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::containers::health_baseline::HealthBaseline;
 use super::images::Images;
 use super::snapshots::{DataCopy, DataRecord};
-use super::storage::file::{FileFormat, is_zero};
 use super::storage::{checksum, file};
-use crate::decide::plan::ServiceKey;
+use super::stored::record::{FORMAT, StoredRecord};
+use crate::decide::plan::{Database, ServiceKey};
 use approvals::Approvals;
 use attempt::Attempt;
+use consent::Consent;
 use delays::Delays;
+use extra_network::ExtraNetwork;
 use left_down::LeftDown;
+use move_over::MoveOver;
 use order::RollbackOrder;
 use pending::{Pending, SharedTag, use_renew_compose};
 use projects::{Projects, ServiceRecord};
@@ -44,111 +48,99 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::secrets;
 use secret_values::RecordSecrets;
 use settings::StackSettings;
+use sites::SitesBefore;
 use stops::{Look, Stop};
 use succession::{Succession, Successor};
+use upgrade::Spared;
 
-/// The format this renew writes. It reads this one and all before.
-const FORMAT: u32 = 1;
-
-/// Everything remembered of one service of the configuration.
+/// Everything remembered of one service of the configuration. [`StoredRecord`] is its form in the file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredRecord", into = "StoredRecord")]
 pub struct Record {
-    /// The version of this format.
-    pub format: FileFormat<FORMAT>,
     /// The commit of the last change or adoption; empty before the first.
-    #[serde(default)]
     pub commit: String,
     /// Time of that change or adoption.
-    #[serde(default)]
     pub at: Option<DateTime<Utc>>,
     /// By compose project.
-    #[serde(default)]
     pub projects: Projects,
     /// Compose services that git no longer declares and that still have containers.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub left: Projects,
+    pub orphans: Projects,
     /// Paths of the repository that the release uses; a folder stands for all below it.
-    #[serde(default)]
     pub paths: BTreeSet<String>,
     /// Changes that were begun and are not known to be good, by compose project and service.
     /// Written before the change: after a kill it proves what was done.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attempts: BTreeMap<String, BTreeMap<String, Attempt>>,
     /// Images that were pulled for it, and those it ran before.
-    #[serde(default, skip_serializing_if = "Images::is_empty")]
     pub images: Images,
     /// Containers that a person stopped, and when each ended. The engine forgets that soon.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub stopped: BTreeMap<String, DateTime<Utc>>,
+    pub stopped_by_hand: BTreeMap<String, DateTime<Utc>>,
     /// Containers that the last run left down whatever `heal` says.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_down: Vec<LeftDown>,
     /// What the last run saw running, and the stops on purpose that it found.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub look: Option<Look>,
     /// `health.local_url`, once it has answered with success. Only then does a failure count.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_url_answered: Option<String>,
     /// Fingerprints of the refused changes that an operator accepted.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted: BTreeSet<String>,
     /// True if only a part of the service has moved on to a commit newer than `commit`.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub behind: bool,
     /// The number of the current release.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub release: u64,
     /// True while the first deployment has not succeeded. The record is no release then.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub provisional: bool,
     /// The highest number that any release had.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub newest_release: u64,
     /// Targets that failed, by compose project and service.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub quarantine: Quarantines,
     /// Back-offs of failed starts and pulls.
-    #[serde(default, skip_serializing_if = "Delays::is_empty")]
     pub delays: Delays,
     /// The probation of the last change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probation: Option<Probation>,
     /// True if the last change failed and was rolled back.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub went_back: bool,
     /// An operator's order to stay on this release.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,
     /// An operator's order to go back, until a run has carried it out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<RollbackOrder>,
     /// The new stacks that take over, if this one has left git.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
     /// The changes that wait for a person, or have been approved.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub approvals: Approvals,
-    /// The changes that the last run left undone, and the facts for which this exported type can gain no
-    /// field, such as the history of health checks, consents and dependencies.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    /// The changes that the last run left undone.
     pub pending: Pending,
+    /// The networks that were joined by hand, and that containers to come are to get.
+    pub extra_networks: Vec<ExtraNetwork>,
+    /// The networks that a rollback could not take back: the id of each, by its name.
+    pub left_networks: BTreeMap<String, String>,
+    /// The measure for the versions to come.
+    pub health_baseline: HealthBaseline,
+    /// The `depends_on` of the release, which is no part of a definition, by project and compose service.
+    pub depends_on: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
+    /// The tags that this service has moved away from the images of others.
+    pub shared_tags: Vec<SharedTag>,
+    /// The requests to accept refused changes, and the consents that commits have given.
+    pub consent: Consent,
+    /// The databases in the own layer of the containers that were searched for a change, by container id.
+    pub layer_databases: BTreeMap<String, BTreeSet<Database>>,
+    /// The fingerprints of such databases that may be lost at every change.
+    pub disposable_databases: BTreeSet<String>,
+    /// What the compose services found that have moved over from another directory.
+    pub moves_over: Vec<MoveOver>,
+    /// The sites that answered before the change that is under way.
+    pub sites_before: Option<SitesBefore>,
+    /// What the upgrade has left as it was; `None` in the record of a renew that built nothing unasked.
+    pub spared_by_upgrade: Option<Vec<Spared>>,
     /// The settings from its compose files.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub settings: StackSettings,
     /// The folders of the repository that its compose files have left. Its containers may still name one.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former_folders: BTreeSet<PathBuf>,
     /// Snapshots, and data that a restore has set aside.
-    #[serde(default, skip_serializing_if = "is_zero")]
     pub data: DataRecord,
     /// The decrypted files in the state directory that a release or a target of it has had.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub opened: BTreeSet<PathBuf>,
+    pub decrypted_files: BTreeSet<PathBuf>,
     /// The volumes that it has used under `contained`. They stay its own when its folder leaves.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_volumes: BTreeSet<String>,
     /// The values in this record that must not appear in output.
-    #[serde(default, skip_serializing_if = "RecordSecrets::is_empty")]
     pub secrets: RecordSecrets,
 }
 
@@ -170,11 +162,7 @@ impl Record {
             return Ok(broken("its checksum does not match".to_owned()));
         }
         file::check_format(text, FORMAT, path)?;
-        let mut record: Record =
-            serde_json::from_slice(text).unwrap_or_else(|cause| broken(cause.to_string()));
-        let projects = record.projects.values_mut();
-        projects.flat_map(|past| past.services.values_mut()).for_each(ServiceRecord::migrate);
-        Ok(record)
+        Ok(serde_json::from_slice(text).unwrap_or_else(|cause| broken(cause.to_string())))
     }
 
     /// The entry of a compose service in the current release, to be changed.
@@ -208,6 +196,11 @@ impl Record {
             .then(|| Problem::setup(Cause::StartsByHand, message, use_renew_compose(service)))
     }
 
+    /// The direct dependencies of a compose service in the release, if it is known to have any.
+    pub fn dependencies_of(&self, key: &ServiceKey) -> Option<&BTreeSet<String>> {
+        self.depends_on.get(&key.project)?.get(&key.service)
+    }
+
     /// Returns true if a change is pending, and the last one was not rolled back.
     pub fn has_untried_change(&self) -> bool {
         !self.pending.changes.is_empty() && !self.went_back
@@ -230,7 +223,7 @@ impl Record {
 
     /// Finds a compose service that has left git with an earlier release, and still has containers.
     pub fn orphan(&self, key: &ServiceKey) -> Option<&ServiceRecord> {
-        self.left.get(&key.project)?.services.get(&key.service)
+        self.orphans.get(&key.project)?.services.get(&key.service)
     }
 
     /// Lists the compose services of the current release.
@@ -443,7 +436,7 @@ mod tests {
     #[test]
     fn stopped_containers_are_part_of_the_first_format() {
         let record = Record::parse(STOPPED.as_bytes(), Path::new("golden")).unwrap();
-        assert!(record.stopped.contains_key("c1"));
+        assert!(record.stopped_by_hand.contains_key("c1"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), STOPPED);
     }
 
@@ -459,7 +452,7 @@ mod tests {
     fn databases_in_containers_are_part_of_the_first_format() {
         let golden = include_str!("../../../tests/golden/service-record-v1-unmounted.json");
         let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
-        assert_eq!((record.pending.searched["c1"].len(), record.pending.disposable.len()), (3, 1));
+        assert_eq!((record.layer_databases["c1"].len(), record.disposable_databases.len()), (3, 1));
         let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
         assert_eq!(json(&record.render()), json(golden.as_bytes()));
     }

@@ -94,7 +94,8 @@ fn claim(work: &StackWork<'_>, action: &Action) -> bool {
     for container in observation.containers_of(&key).filter(|c| StopTool::of(&c.labels).is_some()) {
         // An engine that does not answer fails the wave.
         if let Ok(Ok(Some(now))) = clients.engine().map(|engine| engine.inspect(&container.id))
-            && let Ok(Some(_)) = suspended_by(clients, facts, &now, &observation.record.stopped)
+            && let Ok(Some(_)) =
+                suspended_by(clients, facts, &now, &observation.record.stopped_by_hand)
         {
             return false;
         }

@@ -43,7 +43,7 @@ pub fn stop(
         cx.facts.add_own_stop(&container.id.0);
         engine.stop(&container.id, grace)?;
         let Some(seen) = engine.inspect(&container.id)? else { continue };
-        record.stopped.extend(seen.finished_at.map(|at| (container.id.0.clone(), at)));
+        record.stopped_by_hand.extend(seen.finished_at.map(|at| (container.id.0.clone(), at)));
         if seen.exit_code == KILLED && container.state == State::Running {
             let message = format!(
                 "{} did not stop within {} and was killed, so it may have lost what it had not saved; \

@@ -44,7 +44,7 @@ pub fn start_stopped(
         }
         let Some(details) = engine.inspect(&container.id)? else { continue };
         let is_known_crash = |record: &Record| {
-            was_stopped_on_purpose(clients, &details, &record.stopped) == Ok(false)
+            was_stopped_on_purpose(clients, &details, &record.stopped_by_hand) == Ok(false)
         };
         let is_wanted = match policy.planner.heal {
             Heal::Faults => stops.of_exited(&container.key(), &details)?.is_none(),

@@ -56,7 +56,7 @@ pub fn note(
         // The setting `contained` limits the paths that a service may mount. If it forbids the old
         // place, a rollback to it would be refused, and nothing would go back.
         let is_allowed = stacks.contained.as_ref().is_none_or(|limits| limits.allows_path(old));
-        let is_untouched = has_only_remains(&record.pending.moves_over, &key, &new);
+        let is_untouched = has_only_remains(&record.moves_over, &key, &new);
         if is_allowed && (is_untouched || is_vacant(Path::new(old), &new, &tracked)) {
             vacant.insert(target, VacantPlace { path: new, remains: None });
         }
@@ -65,15 +65,15 @@ pub fn note(
     // here, so that a rollback can put it back into the record.
     let mut consents = record.accepted.clone();
     consents.retain(|fingerprint| is_mismatch_of(fingerprint, &key.project));
-    record.pending.moves_over.retain(|it| it.key != key);
-    record.pending.moves_over.push(MoveOver { key, vacant, consents });
+    record.moves_over.retain(|it| it.key != key);
+    record.moves_over.push(MoveOver { key, vacant, consents });
     Ok(())
 }
 
 /// Notes what a new version has left in the vacant places, once the old one is back. Whatever
 /// changes there from then on is the work of a person.
 pub fn settle(observation: &Observation, record: &mut Record) {
-    let mut all = std::mem::take(&mut record.pending.moves_over);
+    let mut all = std::mem::take(&mut record.moves_over);
     for MoveOver { key, vacant, .. } in &mut all {
         // The old version is back if the newest version is that of the other directory again, and
         // exactly its recorded containers exist.
@@ -83,7 +83,7 @@ pub fn settle(observation: &Observation, record: &mut Record) {
             place.remains = Some(metadata_hash(&place.path));
         }
     }
-    record.pending.moves_over = all;
+    record.moves_over = all;
 }
 
 /// Lists each bind mount whose source in the definition differs from the source that the containers

@@ -103,7 +103,7 @@ pub(super) fn state_of(
         facts.add_own_stop(id);
     }
     let stop = exited.finished_at.map(|at| (id.clone(), at));
-    if let Some(tool) = suspended_by(clients, facts, &exited, &record.stopped)? {
+    if let Some(tool) = suspended_by(clients, facts, &exited, &record.stopped_by_hand)? {
         notes.stopped.extend(stop);
         notes.left_down.extend(left_down(&key.service, &exited, Some(tool)));
         return Ok(ContainerState::Suspended(tool));
@@ -125,7 +125,7 @@ pub(super) fn state_of(
     // success of a one-shot and also a server's answer to `docker stop`. For other codes it does
     // only if `heal` lets containers rest. With `heal` unwritten, `stops` has the last word.
     let matters = code == 0 || heal.lets_rest();
-    if !matters || !was_stopped_on_purpose(clients, &exited, &record.stopped)? {
+    if !matters || !was_stopped_on_purpose(clients, &exited, &record.stopped_by_hand)? {
         return Ok(ContainerState::Exited(code));
     }
     if heal.lets_rest() {

@@ -45,7 +45,7 @@ pub fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight
         // The containers of a service are in the compose projects of its release, of its unfinished
         // changes (`attempts`) and of its orphans (`left`).
         let project_names =
-            record.projects.keys().chain(record.attempts.keys()).chain(record.left.keys());
+            record.projects.keys().chain(record.attempts.keys()).chain(record.orphans.keys());
         let containers =
             BTreeSet::from_iter(project_names).into_iter().filter_map(|it| projects.get(it));
         // `Present` inspects only the containers that are down or have just started.

@@ -147,7 +147,7 @@ impl<'a> Stops<'a> {
         if StopTool::of(&seen.labels).is_some()
             || self.record.service(key).is_some_and(has_completed)
             || !self.counts(key, id, Some(ended))
-            || !is_stop(self.clients, seen, &self.record.stopped, looks_stopped)?
+            || !is_stop(self.clients, seen, &self.record.stopped_by_hand, looks_stopped)?
             || self.is_by_engine(seen, ended)?
         {
             return Ok(None);
@@ -232,7 +232,7 @@ impl<'a> Stops<'a> {
     /// that a killed engine has left running. It remembers no other stop from before that start.
     fn is_by_engine(&self, seen: &Inspected, ended: DateTime<Utc>) -> Result<bool, Problem> {
         let (engine, now) = (self.clients.engine()?, self.clients.clock.now());
-        Ok(self.record.stopped.get(&seen.id.0) != Some(&ended)
+        Ok(self.record.stopped_by_hand.get(&seen.id.0) != Some(&ended)
             && !is_up_since(engine, ended, now)?
             && ending(engine, &seen.id, seen.started_at.unwrap_or(ended), now)?
                 != Ending::Forgotten)
@@ -270,14 +270,14 @@ impl<'a> Stops<'a> {
 
     fn stop(&self, key: &ServiceKey, id: &str, since: DateTime<Utc>, was_failing: bool) -> Stop {
         // Its change has failed, and was left in place.
-        let has_failed = self.record.pending.baseline.failed.contains_key(id)
+        let has_failed = self.record.health_baseline.failed.contains_key(id)
             || self.record.attempt(key).is_some_and(|it| it.ended && !it.before.contains(id));
         let was_failing = was_failing || has_failed;
         Stop { key: key.clone(), containers: [id.to_owned()].into(), since, was_failing }
     }
 
     fn is_failing(&self, container: &Container) -> bool {
-        let exits = self.record.pending.baseline.exits.get(&container.id.0);
+        let exits = self.record.health_baseline.exits.get(&container.id.0);
         let since = self.clients.clock.now() - CRASH_LOOP;
         as_listed(self.record, container) == Health::Unhealthy
             || has_just_started(container) && exits.is_some_and(|it| it.failures_after(since) > 0)

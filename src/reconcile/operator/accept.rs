@@ -166,8 +166,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     let now = [now, spared::release(&target, &observation, &mut record)].concat();
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
     // back anything that is accepted.
-    record.pending.consent.end();
-    record.pending.consent.request = None;
+    record.consent.end();
+    record.consent.request = None;
     cx.state.store(&lock, &record)?;
     Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
 }

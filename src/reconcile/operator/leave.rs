@@ -140,7 +140,7 @@ fn forget(
             })?;
         }
     }
-    opened_files::delete(clients, state, Some(lock.service()), record.opened.clone());
+    opened_files::delete(clients, state, Some(lock.service()), record.decrypted_files.clone());
     known_services::forget(state, lock)
 }
 

@@ -12,16 +12,16 @@ use renew_core::state::record::upgrade::Spared;
 pub fn release(target: &Target, observation: &Observation, record: &mut Record) -> Vec<Danger> {
     let mut released = Vec::new();
     for key in spared_orphans(&target.desired, &observation.observed) {
-        let left = record.left.get_mut(&key.project);
+        let left = record.orphans.get_mut(&key.project);
         if let Some(left) = left.and_then(|it| it.services.get_mut(&key.service)) {
             left.may_go = true;
             released.push(as_refusal(key, "git does not run it, so its container goes"));
         }
     }
-    for Spared { key, .. } in observation.record.pending.spared.iter().flatten() {
+    for Spared { key, .. } in observation.record.spared_by_upgrade.iter().flatten() {
         released.push(as_refusal(key.clone(), "it gets git's version of its image and files"));
     }
-    if let Some(spared) = &mut record.pending.spared {
+    if let Some(spared) = &mut record.spared_by_upgrade {
         spared.clear();
     }
     released

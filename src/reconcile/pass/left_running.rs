@@ -85,7 +85,7 @@ pub(super) fn find(
     if is_any_running {
         log::warn!("{message}; {resolution}");
     }
-    let opened = record.opened.clone();
+    let opened = record.decrypted_files.clone();
     Ok(Some(LeftRunning {
         since: cx.clients.clock.now(),
         projects,

@@ -205,7 +205,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     // The data stays on the host, so the last versions are noted. A later compose service on that
     // data is compared with them.
     departed::add(&cx.state, &lock, record.services())?;
-    opened_files::delete(cx.clients, &cx.state, Some(name), record.opened);
+    opened_files::delete(cx.clients, &cx.state, Some(name), record.decrypted_files);
     known_services::forget_all_but_copies(&cx.state, &lock)
 }
 
@@ -218,7 +218,7 @@ fn awaiting_takeover(
 ) -> Option<String> {
     let ownership = cx.worktree.ownership();
     // `left` has the compose services that git no longer declares and that still have containers.
-    for (project, past) in record.projects.iter().chain(&record.left) {
+    for (project, past) in record.projects.iter().chain(&record.orphans) {
         let Some(names) = declared.get(project) else { continue };
         for name in past.services.keys().filter(|name| names.contains(*name)) {
             if ownership.recorded_owners(&ServiceKey::new(project, name)).is_empty() {
@@ -232,7 +232,8 @@ fn awaiting_takeover(
 /// The compose services that the services of this host declare. If `record` has no compose service
 /// that another service could own, they are not looked up and the result is empty.
 fn declared_for(cx: &Context<'_>, record: &Record) -> Result<NamesByProject, Problem> {
-    if record.services().next().is_none() && record.left.is_empty() && record.attempts.is_empty() {
+    if record.services().next().is_none() && record.orphans.is_empty() && record.attempts.is_empty()
+    {
         return Ok(NamesByProject::new());
     }
     cx.declared_here().map_err(|why| {

@@ -62,21 +62,21 @@ pub fn still_accepted(
 /// lost from now on.
 pub fn keep_only(record: &mut Record, remain: BTreeSet<String>) {
     let databases = record.accepted.difference(&remain).filter(|it| Database::is_named_by(it));
-    record.pending.disposable.extend(databases.cloned());
+    record.disposable_databases.extend(databases.cloned());
     record.accepted = remain;
 }
 
 /// Notes that a compose service is about to be created on the mounts that were accepted for it.
 pub fn use_mounts(record: &mut Record, key: &ServiceKey) {
     let own = record.accepted.iter().filter(|it| moves_mount_of(it, key));
-    record.pending.consent.used.extend(own.cloned());
+    record.consent.used.extend(own.cloned());
 }
 
 /// Ends the acceptances that a compose service has used to move its mounts, because its old version
 /// is about to run again. Nobody has agreed to leave behind what that version writes from then on.
 pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
     let mut ended = used_mounts(record, key);
-    let consent = &mut record.pending.consent;
+    let consent = &mut record.consent;
     // An acceptance that was given in a commit covers its refusals as a whole, so they all end.
     if let Some(given) = consent.given.as_ref().filter(|it| !it.dangers.is_disjoint(&ended)) {
         ended.extend(given.dangers.iter().cloned());
@@ -87,5 +87,5 @@ pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
 
 /// The fingerprints of the mounts to which a compose service has moved before.
 pub fn used_mounts(record: &Record, key: &ServiceKey) -> BTreeSet<String> {
-    record.pending.consent.used.iter().filter(|it| moves_mount_of(it, key)).cloned().collect()
+    record.consent.used.iter().filter(|it| moves_mount_of(it, key)).cloned().collect()
 }

@@ -60,14 +60,14 @@ pub fn begin(
         // may be the unverified new version, which must not become the health baseline.
         if record.attempt(&action.key()).is_none() {
             // A habit says how often a version that worked has restarted.
-            let habits = &mut begun.pending.baseline.habits;
+            let habits = &mut begun.health_baseline.habits;
             habits.retain(|(key, _)| !action.belongs_to(key));
             habits.extend(
                 state_before_change.habits.get(&action.key()).map(|habit| (action.key(), *habit)),
             );
             // Endpoints are the ports and Unix sockets that it has open.
             if let Some(seen) = state_before_change.endpoints.get(&action.key()) {
-                let endpoints = &mut begun.pending.baseline.endpoints;
+                let endpoints = &mut begun.health_baseline.endpoints;
                 endpoints.retain(|(key, _)| !action.belongs_to(key));
                 endpoints.push((action.key(), seen.clone()));
             }

@@ -32,7 +32,7 @@ pub fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deploy
 pub fn left_running(old: &Record, now: &Record, deployment: &Deployment<'_>) -> Projects {
     let observed = deployment.stacks.projects();
     let mut left = Projects::new();
-    for (project, past) in old.left.iter().chain(&old.projects) {
+    for (project, past) in old.orphans.iter().chain(&old.projects) {
         for (name, service) in &past.services {
             let key = ServiceKey::new(project, name);
             let is_there = !observed.contains(project)

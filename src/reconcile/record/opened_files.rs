@@ -28,8 +28,8 @@ pub fn tidy(
     let mut needed: BTreeSet<PathBuf> =
         stacks.list.iter().flat_map(|it| it.resolved.opened.values().cloned()).collect();
     // All of them are listed already, and no new release can have made a listed file obsolete.
-    if needed.is_subset(&new_record.opened)
-        && (new_record.opened.is_empty() || new_record.release == old_record.release)
+    if needed.is_subset(&new_record.decrypted_files)
+        && (new_record.decrypted_files.is_empty() || new_record.release == old_record.release)
     {
         return false;
     }
@@ -39,10 +39,10 @@ pub fn tidy(
     needed.extend(all.flat_map(|(_, past)| {
         opened::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
-    let unneeded = &new_record.opened - &needed;
+    let unneeded = &new_record.decrypted_files - &needed;
     // A file that cannot be deleted yet stays in the list, so that a later run tries again.
-    new_record.opened = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
-    new_record.opened != old_record.opened
+    new_record.decrypted_files = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);
+    new_record.decrypted_files != old_record.decrypted_files
 }
 
 /// Deletes decrypted `files`, except those that the record of a service other than `owner` lists.
@@ -60,7 +60,7 @@ pub fn delete(
         return files;
     }
     for other in state.recorded().iter().filter(|other| Some(other.as_str()) != owner) {
-        let listed = state.record(other).unwrap_or_default().opened;
+        let listed = state.record(other).unwrap_or_default().decrypted_files;
         files.retain(|file| !listed.iter().any(|it| it.file_name() == file.file_name()));
     }
     let Ok(Ok(containers)) = clients.engine().map(|engine| engine.lasting_containers()) else {

@@ -153,7 +153,7 @@ impl Applied {
         Applied {
             ran_before,
             previous_commit: record.commit.clone(),
-            inherits_sites: record.pending.sites.is_some(),
+            inherits_sites: record.sites_before.is_some(),
             ..Applied::default()
         }
     }

@@ -223,7 +223,7 @@ impl Applying {
             // at risk too: it is replaced if one of its networks is gone.
             let at_risk =
                 actions.iter().filter(|it| it.makes() || it.starts_again()).map(Action::key);
-            self.todo.extra_networks.clone_from(&record.pending.networks);
+            self.todo.extra_networks.clone_from(&record.extra_networks);
             extra_networks::remember(scope, plan, at_risk, &mut self.todo.extra_networks)?;
             // Store the attempt and move the tags. If either fails, only existing containers start.
             let (outgoing, stored) = store_attempt(scope, plan, record, &self.todo, applied);
@@ -381,7 +381,7 @@ fn store_attempt(
     // The consent to replace a file ends once the file has been replaced. Nobody has agreed to give
     // up what the old version writes there after a rollback.
     new_record.accepted.retain(|accepted| !scope.cx.worktree.diff().has_used(accepted));
-    new_record.pending.networks.clone_from(&todo.extra_networks);
+    new_record.extra_networks.clone_from(&todo.extra_networks);
     new_record.local_url_answered = plan.gate(scope).answered();
     // The changes are the actions that deploy something from git, unlike those that only heal. What
     // somebody has deployed by hand, and this run judges, counts too.
@@ -446,7 +446,7 @@ fn remove_networks(
 /// that it needs no second `renew accept`.
 fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetwork) {
     if let Recreation::Impossible(staying, _) = &network.recreation {
-        record.pending.left_networks.insert(staying.name.clone(), staying.id.clone());
+        record.left_networks.insert(staying.name.clone(), staying.id.clone());
         return;
     }
     // `topology` has the hash of the definition of each network and volume, by its key.
@@ -460,7 +460,7 @@ fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetw
     {
         record.accepted.insert(topology_fingerprint(&stack.project, key, hash, &before));
     }
-    record.pending.left_networks.remove(&stack.real_names[key]);
+    record.left_networks.remove(&stack.real_names[key]);
 }
 
 /// Collects the inputs of `reconcile::apply` from the run and its plan.

@@ -64,7 +64,7 @@ pub fn open(
     // The steps below overwrite two things in the record, so their earlier values are saved here:
     // the `x-renew` settings of the compose files, and the refused changes that await consent.
     let earlier_settings = record.settings.latest.clone();
-    let earlier_request = record.pending.consent.request.clone();
+    let earlier_request = record.consent.request.clone();
 
     let mut opening = draft(scope, record)?;
     let Plan { target, observation, actions, .. } = &opening.plan;
@@ -131,8 +131,8 @@ fn review_checks(scope: RunScope<'_>, plan: &mut Plan, record: &mut Record) -> R
     let is_replaced = |key: &ServiceKey| actions.iter().any(|it| it.belongs_to(key) && it.makes());
     let checks =
         waived_checks::review(scope.cx.clients, record, &observation.containers, is_replaced)?;
-    observation.record.pending.baseline.checks.clone_from(&checks);
-    record.pending.baseline.checks = checks;
+    observation.record.health_baseline.checks.clone_from(&checks);
+    record.health_baseline.checks = checks;
     Ok(())
 }
 

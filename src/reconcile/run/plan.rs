@@ -120,12 +120,7 @@ impl SnapshotProspect {
         for copy in
             record.data.copies.iter().filter(|it| it.is_snapshot() && it.release == record.release)
         {
-            let mut users: Keys = copy.writers.iter().map(|(key, _)| key.clone()).collect();
-            if users.is_empty() {
-                // An earlier version of renew took one snapshot of all listed data, and noted no
-                // writers.
-                users = record.services().map(|(key, _)| key).chain(open.clone()).collect();
-            }
+            let users = copy.users(record.services().map(|(key, _)| key).chain(open.clone()));
             if !users.is_disjoint(&open) {
                 already_copied.extend(users);
             }
@@ -383,7 +378,7 @@ impl Plan {
     ) -> Result<InitialState, Problem> {
         let (clients, Plan { target, observation, .. }) = (scope.cx.clients, self);
         let dependencies = target.stacks.dependencies();
-        let mut checks = record.pending.baseline.checks.clone();
+        let mut checks = record.health_baseline.checks.clone();
         // A health check that was failing before is waived, so the new container need not pass it.
         // That holds only if nothing relies on the check, or if the compose service is rolled back:
         // a rollback only has to bring back what there was.

@@ -116,7 +116,7 @@ fn try_preview(scope: RunScope<'_>) -> Result<(ServiceReport, Option<Plan>), Pro
     }
     // A refused change can be accepted by a commit that lists its ID. That ID is tied to the
     // present release, so it expires if this plan deploys another change.
-    if let Some(request) = &record.pending.consent.request {
+    if let Some(request) = &record.consent.request {
         let may_expire = request.file.is_some() && plan.actions.iter().any(|it| it.follows());
         let caveat =
             if may_expire { "; once the other changes have run, the ID is another" } else { "" };

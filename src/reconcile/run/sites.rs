@@ -75,10 +75,10 @@ pub fn ask_before(
         || !record.data.removed.is_empty()
         || actions.iter().any(|action| plan.undoes(action));
     let changed = changed_by(plan, record, actions);
-    if goes_back || changed.is_empty() || record.pending.sites.is_some() && !is_over {
+    if goes_back || changed.is_empty() || record.sites_before.is_some() && !is_over {
         return Ok(());
     }
-    record.pending.sites = None;
+    record.sites_before = None;
     let mut answered = Vec::new();
     let at = scope.now();
     let logins = logins::released(scope, record);
@@ -86,14 +86,14 @@ pub fn ask_before(
         answered = ask(scope, &proxies, &logins, &sites);
     }
     let addresses = plan.observation.containers.iter().flat_map(addresses_of).collect();
-    record.pending.sites = (!answered.is_empty()).then_some(SitesBefore {
+    record.sites_before = (!answered.is_empty()).then_some(SitesBefore {
         at,
         answered,
         addresses,
         ..SitesBefore::default()
     });
     // If the disk is full, the attempt cannot be stored either, and that stops the change.
-    if record.pending.sites.is_some()
+    if record.sites_before.is_some()
         && let Err(problem) = record.store()
     {
         log::warn!("{}: {problem}", scope.name());

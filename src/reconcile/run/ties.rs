@@ -133,7 +133,7 @@ pub fn release_needs(observation: &Observation, key: &ServiceKey, other: &Servic
     let Some((own, theirs)) = record.service(key).zip(record.service(other)) else { return false };
     // `depends_on` names compose services of the same project only, whereas a host name may reach
     // into another project.
-    let depends = match record.pending.dependencies_of(key) {
+    let depends = match record.dependencies_of(key) {
         Some(names) => names.contains(&other.service),
         None => observation.containers_of(key).any(|it| it.depends_on(&other.service)),
     };

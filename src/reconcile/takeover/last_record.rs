@@ -14,7 +14,7 @@ pub fn last_record(
 ) -> Option<ServiceRecord> {
     for name in &cx.state.recorded() {
         let Ok(record) = cx.state.record(name) else { continue };
-        for projects in [&record.projects, &record.left] {
+        for projects in [&record.projects, &record.orphans] {
             if let Some(past) = projects.get(project)
                 && let Some(known) = past.services.get(&unrecorded.name)
                 && unrecorded.containers.iter().all(|c| known.containers.contains(&c.id.0))

@@ -144,8 +144,7 @@ impl StepBack<'_> {
     /// Says what the removal of `found` would harm, given the compose services that are `staying`.
     fn reason_to_stay(&self, found: &Unrecorded, staying: &[Unrecorded]) -> Option<&'static str> {
         let added = self.later.service(&self.key(found));
-        let mut needs =
-            staying.iter().filter_map(|it| self.later.pending.dependencies_of(&self.key(it)));
+        let mut needs = staying.iter().filter_map(|it| self.later.dependencies_of(&self.key(it)));
         // The last two reasons do not apply to a one-shot that has `completed`. `unlike` marks a
         // container that was adopted with a definition which git does not have.
         if self.may_have_moved_here() {

@@ -104,7 +104,7 @@ impl InitialState {
         let changing: BTreeSet<ServiceKey> = actions.iter().map(Action::key).collect();
         let at = clients.clock.now();
         let (mut steady, mut well_since) = (BTreeSet::new(), BTreeMap::new());
-        let (baseline, mut habits) = (&observation.record.pending.baseline, BTreeMap::new());
+        let (baseline, mut habits) = (&observation.record.health_baseline, BTreeMap::new());
         let mut endpoints = BTreeMap::new();
         // Inspect one container of each compose service, and read its past exits.
         for key in &changing {

@@ -46,9 +46,8 @@ impl<'a> Caller<'a> {
         let read = || {
             let mut known = BTreeMap::new();
             for name in self.state.recorded() {
-                known.extend(
-                    self.state.record(&name).unwrap_or_default().pending.baseline.endpoints,
-                );
+                known
+                    .extend(self.state.record(&name).unwrap_or_default().health_baseline.endpoints);
             }
             known
         };

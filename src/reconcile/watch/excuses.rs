@@ -51,7 +51,9 @@ impl<'a> Surroundings<'a> {
         let (state, mut all) = (StateDir::at(&config.state_dir), Vec::new());
         let (mut stops, mut orphans) = (BTreeMap::new(), BTreeSet::new());
         for name in config.here().map(|service| service.name.as_str()) {
-            stops.extend(state.record(name).map(|record| record.stopped).unwrap_or_default());
+            stops.extend(
+                state.record(name).map(|record| record.stopped_by_hand).unwrap_or_default(),
+            );
             orphans.extend(Compared::of(&state, name).unwrap_or_default().orphans);
         }
         for listed in containers {
@@ -131,7 +133,7 @@ impl<'a> Surroundings<'a> {
     fn needs(&self, from_index: usize, to_index: usize, record: &Record) -> bool {
         let ((key, one), (other_key, other)) = (&self.all[from_index], &self.all[to_index]);
         let is_neighbour = key.project == other_key.project;
-        let depends_on = record.pending.depends_on.get(&key.project).filter(|_| is_neighbour);
+        let depends_on = record.depends_on.get(&key.project).filter(|_| is_neighbour);
         let depends_on = depends_on.and_then(|all| all.get(&key.service));
         let parent = one.network_mode.strip_prefix("container:");
         if depends_on.is_some_and(|names| names.contains(&other_key.service))

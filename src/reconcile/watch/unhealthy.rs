@@ -140,7 +140,7 @@ impl Poll<'_> {
             let key = listed.key();
             if record.service(&key).is_some()
                 && let Some(seen) = self.clients.engine()?.inspect(&listed.id)?
-                && (seen.has_passed_probe || record.pending.baseline.checks.passed.contains(&key))
+                && (seen.has_passed_probe || record.health_baseline.checks.passed.contains(&key))
             {
                 failing.push((listed.clone(), seen));
             }

@@ -150,7 +150,7 @@ impl EncryptedMounts<'_> {
         let in_tree =
             super::state_paths::link_to_state(self.resolver.git, &self.resolver.state_dir)
                 .map(|link| link.join("opened").join(&name));
-        let listed = state.record(self.service.name.as_str()).unwrap_or_default().opened;
+        let listed = state.record(self.service.name.as_str()).unwrap_or_default().decrypted_files;
         let kept = listed.into_iter().find(|path| Some(in_real_tree(path)) == in_tree);
         Ok(kept.unwrap_or_else(|| state.opened().join(name)))
     }

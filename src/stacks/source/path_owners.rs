@@ -155,7 +155,7 @@ impl Ownership {
             all.add(name, mounted.clone());
             mounted_by_release.insert(name, mounted);
             writable.add_recorded(name, &record, git.top());
-            let Record { mut paths, projects, attempts, left, .. } = record;
+            let Record { mut paths, projects, attempts, orphans, .. } = record;
             if paths.is_empty() {
                 paths = folders(service, git.base());
                 hand_started.add(name, &paths);
@@ -171,7 +171,7 @@ impl Ownership {
                     add_owner(&mut all.release_owners, key, name);
                 }
             }
-            for (project, past) in left {
+            for (project, past) in orphans {
                 for compose_service in past.services.into_keys() {
                     let key = ServiceKey::new(&project, &compose_service);
                     add_owner(&mut all.orphan_owners, key, name);

@@ -32,7 +32,7 @@ impl WritableMounts {
     /// its deployed release (`projects`), those that git no longer declares (`left`), and those of
     /// a change that has begun (`attempts`).
     pub fn add_recorded(&mut self, service: &str, record: &Record, top: &Path) {
-        let projects = record.projects.values().chain(record.left.values());
+        let projects = record.projects.values().chain(record.orphans.values());
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
         for version in projects.flat_map(|project| project.services.values()).chain(begun) {
             let definition = &version.definition;

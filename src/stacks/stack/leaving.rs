@@ -44,9 +44,9 @@ pub(super) fn stacks(
     let projects = record.projects.keys().chain(record.attempts.keys());
     let (mut list, mut removed) = (Vec::new(), Vec::new());
     for project in projects.collect::<BTreeSet<_>>() {
-        // `record.left` has compose services that git dropped earlier and that still have
+        // `record.orphans` has compose services that git dropped earlier and that still have
         // containers.
-        let recorded = [&record.projects, &record.left].map(|all| all.get(project));
+        let recorded = [&record.projects, &record.orphans].map(|all| all.get(project));
         let recorded = recorded.into_iter().flatten().flat_map(|past| &past.services);
         let begun = record.attempts.get(project).into_iter().flat_map(|all| all.keys());
         let names = recorded.clone().map(|(name, _)| name).chain(begun).cloned().collect();

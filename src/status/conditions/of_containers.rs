@@ -202,7 +202,7 @@ fn seen_now<'s>(
 /// The stops on purpose that the last run has left alone, except those of a tool.
 fn recorded_stops(record: &Record) -> impl Iterator<Item = Incident> {
     record.services().filter_map(|(key, known)| {
-        let at = known.containers.iter().find_map(|id| record.stopped.get(id).copied())?;
+        let at = known.containers.iter().find_map(|id| record.stopped_by_hand.get(id).copied())?;
         let by_tool = record.left_down.iter().any(|entry| entry.compose_service == key.service);
         let is_respected = record.stops().iter().any(|stop| stop.key == key);
         let is_own = record.data.stopped.contains(&key);

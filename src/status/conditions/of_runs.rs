@@ -89,7 +89,7 @@ pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
     if is_accepted(service) {
         return None;
     }
-    if let Some(request) = &service.record.pending.consent.request {
+    if let Some(request) = &service.record.consent.request {
         return refusal(service, request.describe(), request.advice(name));
     }
     let accept = NextCommand::Accept.command(name);
@@ -176,8 +176,7 @@ fn refusal(service: &ServiceStatus, message: String, resolution: String) -> Opti
     }
     let has_refusal = last.waits.iter().any(|it| it.reason == Known(Reason::Refused))
         || !service.answers.written_files.is_empty();
-    let is_hidden =
-        last.error.is_some() && has_refusal && service.record.pending.consent.request.is_some();
+    let is_hidden = last.error.is_some() && has_refusal && service.record.consent.request.is_some();
     is_hidden.then_some(part)
 }
 

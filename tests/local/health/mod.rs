@@ -14,7 +14,8 @@ use renew_base::sys::net::dns::{BoundedResolver, NameError, Permits};
 use renew_base::sys::net::http::{Client, Via};
 use renew_base::sys::time::clock::{Clock, SystemClock};
 use renew_clients::health::{
-    GateQuery, HealthUrl, HostIdentity, OwnBy, Peers, ProbeFailure, ProbeResult, Prober, UrlHistory,
+    GateQuery, HealthUrl, HostIdentity, Peers, ProbeFailure, ProbeResult, Prober, UrlHistory,
+    own::OwnBy,
 };
 use renew_core::decide::gate::{Judgement, LocalUrl, Stopping, Works};
 use server::{Behaviour, Endpoint, OK, nobody};

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{
-    ContainerId, Engine, EngineError, EngineTimeouts, HealthStatus, Platform, RestartPolicy, State,
+    ContainerId, Engine, EngineError, HealthStatus, Platform, RestartPolicy, State,
+    client::EngineTimeouts,
 };
 use crate::docker::digest::Digest;
 use crate::docker::reference::Reference;

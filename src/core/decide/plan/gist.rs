@@ -1,5 +1,8 @@
 //! The kind of an action's detail. Code reads this, and people read the text.
 
+/// The start of the detail of an action with [`Gist::WentBack`].
+pub const BACK: &str = "back to a good release";
+
 /// What the detail of an action says, as far as step and reason do not.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Gist {

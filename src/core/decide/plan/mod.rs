@@ -5,7 +5,6 @@ mod action;
 mod build;
 mod decision;
 mod dependents;
-mod detail;
 mod draft;
 mod files;
 mod gist;
@@ -30,9 +29,8 @@ mod tests;
 pub use action::{Action, ImagePair, Reason, Step};
 pub use build::mark_unbuilt;
 pub use dependents::{settle, together};
-pub use detail::{BACK, DetailKind, changed_keys_in};
 pub use draft::{spared_orphans, wanted};
-pub use gist::{Gist, networks as networks_in_words};
+pub use gist::{BACK, Gist, networks as networks_in_words};
 pub use guard::{
     Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
 };

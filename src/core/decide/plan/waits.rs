@@ -2,7 +2,7 @@
 //! for the target with the plan for the current release.
 
 use super::action::{Action, Reason, Step};
-use super::detail::BACK;
+use super::gist::BACK;
 use super::gist::Gist;
 use super::key::ServiceKey;
 use super::mounts::MountSource;

@@ -10,10 +10,10 @@ use renew_base::maps::IntoMap;
 impl Record {
     /// Returns the part of the record that the planner needs.
     pub fn memory(&self) -> Memory {
-        let used = self.pending.consent.used.iter().map(|fingerprint| once_used(fingerprint));
+        let used = self.consent.used.iter().map(|fingerprint| once_used(fingerprint));
         let mut projects = self.projects.iter().map(|(n, p)| (n.clone(), project(p))).into_map();
         // These files count as changed whatever git has now, so that they are read again.
-        for (key, path) in self.pending.sites.iter().flat_map(|before| &before.signalled) {
+        for (key, path) in self.sites_before.iter().flat_map(|before| &before.signalled) {
             let project = projects.get_mut(&key.project);
             if let Some(service) = project.and_then(|it| it.services.get_mut(&key.service)) {
                 service.files.insert(path.clone(), String::new());

@@ -7,60 +7,18 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::consent::Consent;
-use super::extra_network::ExtraNetwork;
-use super::move_over::MoveOver;
-use super::sites::SitesBefore;
-use super::upgrade::Spared;
-use crate::decide::plan::{Database, DesiredService, ServiceKey};
-use crate::state::containers::health_baseline::HealthBaseline;
-use crate::state::storage::file::is_zero;
+use crate::decide::plan::{DesiredService, ServiceKey};
 use renew_base::sys::sha256::sha256;
 
-/// The changes that a run has left undone, and all else that a record has gained since its fields were fixed:
-/// how its containers behave, what they depend on, and the consent to refused changes.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+/// The changes that a run has left undone.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Pending {
     /// The compose services whose target waits, is blocked or has failed.
     pub changes: Vec<PendingChange>,
     /// The stacks whose files are not simply those of the record's commit, by their first compose file.
     pub files: BTreeMap<PathBuf, StackFiles>,
-    /// The networks that were joined by hand, and that containers to come are to get.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub networks: Vec<ExtraNetwork>,
-    /// The networks that a rollback could not take back: the id of each, by its name.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub left_networks: BTreeMap<String, String>,
-    /// The measure for the versions to come.
-    #[serde(rename = "conduct", skip_serializing_if = "is_zero")]
-    pub baseline: HealthBaseline,
-    /// The `depends_on` of the release, which is no part of a definition, by project and compose service.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub depends_on: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
     /// The first few paths that stay behind git for these changes.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unmoved: BTreeSet<String>,
-    /// The tags that this service has moved away from the images of others.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub shared_tags: Vec<SharedTag>,
-    #[serde(skip_serializing_if = "is_zero")]
-    pub consent: Consent,
-    /// The databases in the own layer of the containers that were searched for a change, by container id.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub searched: BTreeMap<String, BTreeSet<Database>>,
-    /// The fingerprints of such databases that may be lost at every change.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub disposable: BTreeSet<String>,
-    /// What the compose services found that have moved over from another directory.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub moves_over: Vec<MoveOver>,
-    /// The sites that answered before the change that is under way.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub sites: Option<SitesBefore>,
-    /// What the upgrade has left as it was; `None` in the record of a renew that built nothing unasked.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub spared: Option<Vec<Spared>>,
 }
 
 /// A tag that has left the image of another service's release.
@@ -160,11 +118,6 @@ impl Pending {
             changed_at: known.filter(|it| it.sha256 == sha256).map_or(now, |it| it.changed_at),
             sha256,
         }
-    }
-
-    /// The direct dependencies of a compose service in the release, if it is known to have any.
-    pub fn dependencies_of(&self, key: &ServiceKey) -> Option<&BTreeSet<String>> {
-        self.depends_on.get(&key.project)?.get(&key.service)
     }
 
     pub fn of(&self, key: &ServiceKey) -> Option<&PendingChange> {

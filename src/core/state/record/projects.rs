@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::decide::plan::{MountSource, ServiceKey};
 use crate::state::storage::file::is_zero;
 use renew_base::sys::net::ports::InnerPorts;
-use renew_base::sys::sha256::sha256;
 
 /// The compose projects of a release, by name.
 pub type Projects = BTreeMap<String, ProjectRecord>;
@@ -201,15 +200,6 @@ impl ServiceRecord {
     /// Returns true if the definition of the containers is known, so they can be recreated.
     pub fn is_known(&self) -> bool {
         self.unlike.as_ref().is_none_or(|unlike| unlike.declared_sha256 != self.definition_sha256)
-    }
-
-    /// Removes the `develop` section, which an older renew counted as part of the definition. The
-    /// hash is updated too, so that nothing restarts.
-    pub(super) fn migrate(&mut self) {
-        let service = self.definition.get_mut("service").and_then(Value::as_object_mut);
-        if service.is_some_and(|service| service.remove("develop").is_some()) {
-            self.definition_sha256 = sha256(self.definition.to_string().as_bytes());
-        }
     }
 }
 

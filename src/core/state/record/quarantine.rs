@@ -69,9 +69,6 @@ pub struct Probation {
     pub unverified: bool,
     /// The changed compose services, by project.
     pub services: BTreeMap<String, BTreeSet<String>>,
-    /// Containers that ran before the change. Only an earlier renew reads this.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub ran_before: BTreeSet<String>,
 }
 
 /// An operator's order to stay on an earlier release.

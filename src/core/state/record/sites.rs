@@ -78,21 +78,3 @@ pub struct ContainerAddress {
     pub network: String,
     pub address: IpAddr,
 }
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use crate::state::record::pending::Pending;
-
-    #[test]
-    fn the_first_format_opens_whole() {
-        for golden in [
-            include_str!("../../../../tests/golden/pending-v1-sites.json"),
-            include_str!("../../../../tests/golden/pending-v1-overtaken.json"),
-        ] {
-            let pending: Pending = serde_json::from_str(golden).unwrap();
-            assert_eq!(json!(pending), serde_json::from_str::<Value>(golden).unwrap());
-        }
-    }
-}

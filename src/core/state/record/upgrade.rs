@@ -24,7 +24,7 @@ mod tests {
     fn what_the_defaults_have_added_to_a_record_is_read_whole() {
         let golden = include_bytes!("../../../../tests/golden/service-record-v1-defaults.json");
         let record = Record::parse(golden, Path::new("golden")).unwrap();
-        assert_eq!(record.pending.spared.as_ref().map(Vec::len), Some(1));
+        assert_eq!(record.spared_by_upgrade.as_ref().map(Vec::len), Some(1));
         let json = |text: &[u8]| serde_json::from_slice::<Value>(text).unwrap();
         assert_eq!(json(&record.render()), json(golden));
     }

@@ -31,22 +31,32 @@ impl Standing {
             images,
             data,
             // These are true of the host, whichever release runs.
-            format: _,
-            left: _,
-            stopped: _,
+            orphans: _,
+            stopped_by_hand: _,
             left_down: _,
             look: _,
             local_url_answered: _,
             former_folders: _,
-            opened: _,
+            decrypted_files: _,
             own_volumes: _,
             secrets: _,
             succession: _,
+            extra_networks: _,
+            left_networks: _,
+            health_baseline: _,
+            shared_tags: _,
+            consent: _,
+            layer_databases: _,
+            disposable_databases: _,
+            moves_over: _,
+            sites_before: _,
+            spared_by_upgrade: _,
             // The end of each run finds these anew.
             paths: _,
             accepted: _,
             approvals: _,
             pending: _,
+            depends_on: _,
             provisional: _,
             // No number is used twice, and the order holds the saved fields itself.
             newest_release: _,
@@ -135,7 +145,7 @@ impl Record {
     ///
     /// The consent to the other directory outlasts the rollback, so that the change can go forward again.
     pub fn keep_old_places(&mut self, key: &ServiceKey) {
-        let found = self.pending.moves_over.iter().find(|it| it.key == *key).cloned();
+        let found = self.moves_over.iter().find(|it| it.key == *key).cloned();
         let Some(version) = self.service_mut(key).filter(|it| it.elsewhere.is_some()) else {
             return;
         };

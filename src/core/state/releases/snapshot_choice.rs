@@ -33,9 +33,7 @@ impl DataRecord {
             (Some(now), Some(then)) => !now.runs_as(then) || current.attempt(key).is_some(),
             (now, then) => now.or(then).is_some(),
         };
-        let is_tied = |copy: &&DataCopy| {
-            copy.writers.is_empty() || copy.writers.iter().any(|(key, _)| changes(key))
-        };
+        let is_tied = |copy: &&DataCopy| copy.is_tied_to(changes);
         let has_failed = |copy: &&DataCopy| {
             let mut entries =
                 copy.writers.iter().filter_map(|(key, _)| current.last_quarantine(key));
@@ -50,18 +48,5 @@ impl DataRecord {
         others.retain(|parts| current.release == release.id || parts.iter().any(has_failed));
         others.dedup_by_key(|parts| parts[0].release);
         others.concat()
-    }
-}
-
-impl DataCopy {
-    /// Returns true if a release has all the images that are known to have written it.
-    pub fn is_written_by(&self, release: &Release) -> bool {
-        if self.writers.is_empty() && self.is_snapshot() {
-            // An earlier renew noted only the number of the release.
-            return self.release == release.id;
-        }
-        self.writers
-            .iter()
-            .all(|(key, id)| release.service(key).map_or("", |it| &it.image_id) == id)
     }
 }

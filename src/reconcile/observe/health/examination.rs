@@ -122,7 +122,7 @@ fn of_exited(
     // If renew was about to replace this container, it still has to start a successor. The compose
     // service then counts as down, not as stopped or finished.
     let is_replaced = record.attempt(key).is_some_and(|it| it.before.contains(&seen.id.0));
-    Ok(if was_stopped_on_purpose(clients, seen, &record.stopped)? {
+    Ok(if was_stopped_on_purpose(clients, seen, &record.stopped_by_hand)? {
         // A label may name a tool, such as docker-volume-backup, that will start it again.
         let tool = StopTool::of(&seen.labels);
         let entry = tool.and_then(|tool| left_down(&key.service, seen, Some(tool)));
@@ -161,7 +161,7 @@ fn is_crashing(
     key: &ServiceKey,
     seen: &Inspected,
 ) -> Result<bool, Problem> {
-    let baseline = &record.pending.baseline;
+    let baseline = &record.health_baseline;
     let mut log = exits(clients, seen, baseline.exits.get(&seen.id.0).cloned())?;
     // Exits that nobody saw count as planned if the old version exited that often by design.
     log.assume(baseline.habit(key));

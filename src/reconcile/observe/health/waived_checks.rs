@@ -42,7 +42,7 @@ pub fn review(
     containers: &[Container],
     is_being_replaced: impl Fn(&ServiceKey) -> bool,
 ) -> Result<Checks, Problem> {
-    let (mut checks, now) = (record.pending.baseline.checks.clone(), clients.clock.now());
+    let (mut checks, now) = (record.health_baseline.checks.clone(), clients.clock.now());
     for container in containers.iter().filter(|it| it.state == State::Running) {
         let (key, id) = (container.key(), &container.id.0);
         let has_failed = checks.failing.iter().any(|check| check.key == key);
@@ -234,7 +234,7 @@ pub fn hide_waived_check(
 /// Returns true if a listed container runs, and the health in its status text is that of a waived
 /// check.
 pub fn runs_unchecked(record: &Record, container: &Container) -> bool {
-    let checks = &record.pending.baseline.checks;
+    let checks = &record.health_baseline.checks;
     container.state == State::Running && checks.unchecked.contains(&container.id.0)
 }
 
@@ -244,7 +244,7 @@ pub(super) fn waiver_of(record: &Record, container: &Container) -> Option<(Strin
     if !runs_unchecked(record, container) || shows_health(&container.status) {
         return None;
     }
-    let (checks, key) = (&record.pending.baseline.checks, container.key());
+    let (checks, key) = (&record.health_baseline.checks, container.key());
     let check = checks.waived(&key, &container.image_id.0).last();
     let is_unhealthy = StatusText::Unhealthy.is_in(&container.status);
     let health = if is_unhealthy { Health::Unhealthy } else { Health::Running };

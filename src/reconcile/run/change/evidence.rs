@@ -124,7 +124,7 @@ mod tests {
     use super::{evidence, has_failed};
     use renew_base::secrets::{self, Secrets};
     use renew_clients::docker::engine::{
-        Container, ContainerId, Environment, ImageId, LogTail, State,
+        Container, ContainerId, ImageId, LogTail, State, types::Environment,
     };
     use renew_core::decide::plan::ContainerState;
 

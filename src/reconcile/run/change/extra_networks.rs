@@ -55,7 +55,7 @@ pub fn remember(
 /// Says what a sync would do with the extra networks.
 pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Vec<String>, Problem> {
     let keys = Vec::from_iter(plan.actions.iter().filter(|it| it.makes()).map(Action::key));
-    let mut known = record.pending.networks.clone();
+    let mut known = record.extra_networks.clone();
     remember(scope, plan, keys.clone(), &mut known)?;
     let mut notes = Vec::new();
     for extra in known.iter().filter(|it| it.heir == Heir::Successor && keys.contains(&it.key)) {
@@ -92,7 +92,7 @@ fn try_settle(
 ) -> Result<(), Problem> {
     let stacks = plan.target.effective_stacks();
     let mut still_pending = Vec::new();
-    for extra in &new.pending.networks {
+    for extra in &new.extra_networks {
         let present = plan.observation.containers.iter().find(|it| is_for(extra, it));
         // No container of this replica has run yet. The entry stays if that replica is still
         // wanted.
@@ -121,7 +121,7 @@ fn try_settle(
             report.warn(loss);
         }
     }
-    new.pending.networks = still_pending;
+    new.extra_networks = still_pending;
     Ok(())
 }
 

@@ -115,7 +115,7 @@ pub fn with_data(
         scope,
         plan,
         restore_plan.removed.clone(),
-        &mut new_record.pending.networks,
+        &mut new_record.extra_networks,
     )?;
     ordered::begin(scope, plan, record, new_record)?;
 

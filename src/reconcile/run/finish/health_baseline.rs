@@ -37,7 +37,7 @@ pub fn find_failing(
     applied: &mut Applied,
 ) -> Result<Option<Problem>, Problem> {
     let Plan { target, observation, .. } = plan;
-    let (baseline, soak) = (&mut record.pending.baseline, scope.service.verify.soak);
+    let (baseline, soak) = (&mut record.health_baseline, scope.service.verify.soak);
     let loops = looping(scope.cx.clients, &observation.containers, soak, baseline)?;
     let mut unrecorded = None;
     for container in &observation.containers {
@@ -48,8 +48,7 @@ pub fn find_failing(
         }
         let is_young =
             |other: &ServiceKey| observation.containers_of(other).any(Container::is_young);
-        if let Some((problem, why)) = kept_failure(scope, container, &mut record.pending.baseline)?
-        {
+        if let Some((problem, why)) = kept_failure(scope, container, &mut record.health_baseline)? {
             applied.skipped_rollbacks.insert(key.clone(), why);
             applied.verdicts.insert(key, Verdict::Bad(problem));
         } else if loops.iter().all(|it| it.id != container.id) {
@@ -134,10 +133,10 @@ pub fn note(
         containers.iter().filter(|it| applied.verified.contains(&it.key())).cloned(),
     );
     // Update the lists of health checks that have passed, and of those that never have.
-    record.pending.baseline.checks = waived_checks::review(clients, record, &verified, |_| false)?;
+    record.health_baseline.checks = waived_checks::review(clients, record, &verified, |_| false)?;
     let declared = plan.target.desired.services().map(|(key, _)| key);
     let services = declared.chain(record.services().map(|(key, _)| key)).collect();
-    let baseline = &mut record.pending.baseline;
+    let baseline = &mut record.health_baseline;
     for container in &verified {
         update_exits(scope, container, baseline)?;
         if let Some(log) = baseline.exits.get_mut(&container.id.0) {

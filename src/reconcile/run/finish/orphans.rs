@@ -115,7 +115,7 @@ pub fn forget_former(
     }
     // Then those that are gone. That takes requests to the engine, so skip it if the run has done
     // nothing and the record's list of orphans (`left`) is the same.
-    if applied.tried.is_empty() && old.left == new.left {
+    if applied.tried.is_empty() && old.orphans == new.orphans {
         return Ok(());
     }
     for project in target.stacks.projects() {

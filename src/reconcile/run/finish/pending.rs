@@ -13,8 +13,8 @@ use crate::observe::images::local_image::parse;
 use crate::run::applied::Applied;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
+use crate::run::targets::difference;
 use crate::run::targets::files::stack_files;
-use crate::run::targets::{Target, difference};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::sha256::sha256;
 use renew_core::decide::effective_version::Decision;
@@ -69,9 +69,8 @@ pub fn effective_versions(scope: RunScope<'_>, plan: &Plan, applied: &Applied) -
     plan.effective_versions(&remaining, &outdated)
 }
 
-/// Builds the `pending` part of the `new` record: the changes that are left undone, the commit at
-/// which the compose files of each stack are in the working tree, and the `depends_on` of the
-/// release. Its other fields are copied from `new`.
+/// Builds the `pending` part of the `new` record: the changes that are left undone, and the commit at
+/// which the compose files of each stack are in the working tree.
 pub fn after_run(
     scope: RunScope<'_>,
     plan: &Plan,
@@ -83,13 +82,7 @@ pub fn after_run(
     let record = &plan.observation.record;
     let redeclared =
         difference::redeclared(&target.stacks, &target.desired, record, &decision.pending);
-    let mut pending = Pending {
-        changes: Vec::new(),
-        files: BTreeMap::new(),
-        unmoved: BTreeSet::new(),
-        depends_on: dependencies(target, new, &redeclared),
-        ..new.pending.clone()
-    };
+    let mut pending = Pending::default();
     // Without a release, as after a failed first deployment, there is no old version that compose
     // by hand could replace. So no change is listed, unless something waits.
     if !record.is_release() && !target.has_waits() {
@@ -150,17 +143,20 @@ pub fn after_run(
 }
 
 /// Returns the `depends_on` of the `new` release, by project and compose service. A compose service
-/// that git has `redeclared`, and whose change is pending, keeps its old dependencies. A dependency
+/// that git has redeclared, and whose change is pending, keeps its old dependencies. A dependency
 /// on a compose service that has left git is remembered, since a rollback may bring both back.
-fn dependencies(
-    target: &Target,
+pub fn dependencies(
+    plan: &Plan,
+    decision: &Decision,
     new: &Record,
-    redeclared: &Keys,
 ) -> BTreeMap<String, BTreeMap<String, BTreeSet<String>>> {
+    let (target, record) = (&plan.target, &plan.observation.record);
+    let redeclared =
+        difference::redeclared(&target.stacks, &target.desired, record, &decision.pending);
     let in_git = target.stacks.depends_on();
     let mut all: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for (key, _) in new.services() {
-        let mut names = new.pending.dependencies_of(&key).cloned().unwrap_or_default();
+        let mut names = new.dependencies_of(&key).cloned().unwrap_or_default();
         if let Some(of_project) = in_git.get(&key.project)
             && let Some(declared) = of_project.get(&key.service)
             && !redeclared.contains(&key)

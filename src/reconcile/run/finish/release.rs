@@ -101,7 +101,7 @@ pub fn store(
     noted.unwrap_or_else(|problem| log::debug!("{problem}"));
     new.local_url_answered = plan.gate(scope).answered();
     // The answers from before a change are needed for as long as it is not over.
-    new.pending.sites.take_if(|_| new.attempts.is_empty());
+    new.sites_before.take_if(|_| new.attempts.is_empty());
     new.delays = backoff::after_run(scope, plan, old, applied);
     // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
     // refusals to replace tracked files which were written on this host.
@@ -242,6 +242,7 @@ fn note_pending(
         return Ok(());
     }
     new.pending = pending::after_run(scope, plan, applied, decision, new)?;
+    new.depends_on = pending::dependencies(plan, decision, new);
     if let Some(warning) = pending::warning(scope, plan, applied, &new.pending)? {
         report.notes.push(warning.to_string());
         report.warnings.push(warning);
@@ -354,6 +355,5 @@ fn begin_probation(
         until: scope.now().checked_add_signed(length)?,
         unverified: !deployed.keys().all(|key| applied.is_good(key)),
         services,
-        ran_before: applied.ran_before.iter().map(|id| id.0.clone()).collect(),
     })
 }

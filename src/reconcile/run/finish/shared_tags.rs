@@ -27,7 +27,7 @@ pub fn note(
     report: &mut ServiceReport,
 ) {
     // Keep the earlier entries while this service still has the image to which the tag went.
-    let mut entries = new.pending.shared_tags.clone();
+    let mut entries = new.shared_tags.clone();
     entries.retain(|tag| new.image_pairs().any(|(_, id)| id == tag.to));
     // Find the pairs of reference and image id for which this run has moved the tag: the local tag
     // names that image now, renew has pulled it, and the old release did not have the pair.
@@ -39,7 +39,7 @@ pub fn note(
             && !old.image_pairs().any(|pair| pair == (reference, id))
     });
     if moved.is_empty() {
-        new.pending.shared_tags = entries;
+        new.shared_tags = entries;
         return;
     }
     let others = scope.cx.config.here().filter(|other| other.name.as_str() != scope.name());
@@ -72,7 +72,7 @@ pub fn note(
         affected.retain(|tag| !entries.contains(tag));
         entries.extend(affected);
     }
-    new.pending.shared_tags = entries;
+    new.shared_tags = entries;
 }
 
 /// Returns true if another service may keep the new image waiting, and no run of it in this pass

@@ -61,7 +61,7 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     // Announce a request to accept a refused change, if the previous run did not make the same one
     // and there is a `file` to commit its ID to. A run reports only one problem, so the failure of
     // another compose service would hide the refusal, and with it the line to commit.
-    if let Some(request) = new.pending.consent.request.as_ref().filter(|it| it.file.is_some())
+    if let Some(request) = new.consent.request.as_ref().filter(|it| it.file.is_some())
         && applied.earlier_request.as_ref() != Some(request)
         && (plan.actions.iter().any(|action| action.reason == Reason::Refused)
             || !written_files::conflicts(scope, &plan.target).is_empty())
@@ -73,20 +73,19 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     }
     // A commit's consent has been used if a refusal that it accepted (one of its `dangers`) is no
     // longer listed in the record.
-    let used_consent =
-        old.pending.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
+    let used_consent = old.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
     WaitReport {
         approval_id: None,
         acceptance_note: used_consent
             .map(|given| format!("accepted by {} ({})", given.by, given.id)),
-        consent_request: new.pending.consent.request,
+        consent_request: new.consent.request,
         news: asides,
     }
 }
 
 /// Returns the ways to end the waits of a service: approving, accepting, or else `renew plan`.
 fn advice(service: &str, record: &Record) -> Vec<(Remedy, String)> {
-    let (approval, consent) = (&record.approvals.request, &record.pending.consent.request);
+    let (approval, consent) = (&record.approvals.request, &record.consent.request);
     let mut remedies =
         Vec::from_iter(approval.iter().map(|it| (Remedy::Approve, hide(&it.advice(service)))));
     remedies.extend(consent.iter().map(|it| (Remedy::Accept, hide(&it.advice(service)))));
@@ -148,7 +147,7 @@ fn stray_ids(
     // Collect the compose services that wait for a person.
     let refused = plan.actions.iter().filter(|it| it.reason == Reason::Refused);
     let mut waiting = Vec::from_iter(refused.map(|action| &action.compose_service));
-    if new.approvals.request.is_some() || new.pending.consent.request.is_some() {
+    if new.approvals.request.is_some() || new.consent.request.is_some() {
         waiting.extend(new.pending.changes.iter().map(|change| &change.key.service));
     }
     let mut strays = Vec::new();
@@ -156,7 +155,7 @@ fn stray_ids(
         let earlier_ids = Vec::from_iter(earlier_settings.iter().flat_map(|block| block.ids(list)));
         let matched_ids: Vec<&String> = match list {
             IdList::Approved => new.approvals.given.iter().map(|it| &it.id).collect(),
-            IdList::Accepted => old.pending.consent.given.iter().map(|it| &it.id).collect(),
+            IdList::Accepted => old.consent.given.iter().map(|it| &it.id).collect(),
         };
         for block in &new.settings.latest {
             // An `x-renew` block holds for all compose services, or `only_for` some.

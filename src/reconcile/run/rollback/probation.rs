@@ -90,7 +90,7 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
     let review = Review { scope, record, probation, times };
     // The health baseline is the record's memory of how the containers have behaved: their exits,
     // and which health checks were failing. The review updates a copy.
-    let mut baseline = record.pending.baseline.clone();
+    let mut baseline = record.health_baseline.clone();
     let mut faults = review.find_faults(&mut baseline, &mut skipped_rollbacks)?;
     // The earlier releases are read even if nothing has failed, so that a broken file is logged
     // before a rollback needs it.
@@ -114,11 +114,11 @@ pub fn review(scope: RunScope<'_>, record: &mut Record) -> Result<SkippedRollbac
     });
     // If no failure remains, only the baseline changes.
     let Some(earlier) = earlier.filter(|_| !faults.is_empty()) else {
-        record.pending.baseline = baseline;
+        record.health_baseline = baseline;
         return Ok(skipped_rollbacks);
     };
     *record = review.go_back(&faults, earlier, &mut skipped_rollbacks)?;
-    record.pending.baseline = baseline;
+    record.health_baseline = baseline;
     for (_, message) in faults.values() {
         log::warn!("{}: within its probation: {message}", scope.name());
     }
@@ -211,7 +211,7 @@ impl Review<'_> {
     /// Returns the updated log of a container's exits. A container for which the record has no log
     /// had not restarted by the end of its soak, the watch right after the change.
     fn exits(&self, key: &ServiceKey, seen: &Inspected) -> Result<ExitLog, Problem> {
-        let baseline = &self.record.pending.baseline;
+        let baseline = &self.record.health_baseline;
         let unbroken = ExitLog::since(seen.created.unwrap_or_default(), 0);
         let unbroken = ExitLog { until: self.times.changed, ..unbroken };
         let known = baseline.exits.get(&seen.id.0).cloned().unwrap_or(unbroken);
@@ -232,7 +232,7 @@ impl Review<'_> {
             let streak = log.streak(soak).filter(|exit| exit.at > changed && !exit.is_excused);
             return failures.max(streak.count() as u64);
         }
-        match self.record.pending.baseline.habit(key) {
+        match self.record.health_baseline.habit(key) {
             Some(habit)
                 if habit.explains(failures, now - changed, self.probation.until - changed) =>
             {
@@ -340,7 +340,7 @@ impl Review<'_> {
     fn failed_by_itself(&self, seen: &Inspected) -> Result<bool, Problem> {
         let (clients, now) = (self.scope.cx.clients, self.scope.now());
         let has_ended = seen.state == State::Exited;
-        if has_ended && was_stopped_on_purpose(clients, seen, &self.record.stopped)? {
+        if has_ended && was_stopped_on_purpose(clients, seen, &self.record.stopped_by_hand)? {
             return Ok(false);
         }
         // A new connection, because an engine that is shutting down still answers on the old one.
@@ -366,7 +366,7 @@ impl Review<'_> {
             let hosts = HostNames::declared(&other.service, theirs, []);
             definition.is_some_and(|own| hosts.are_in_definition(own))
         };
-        let checks = self.record.pending.baseline.checks.clone();
+        let checks = self.record.health_baseline.checks.clone();
         let mut setting = Setting::new(
             key,
             &self.dependencies(),

@@ -123,7 +123,7 @@ pub fn fix_of(
         return None;
     }
     let mut wanted = any_commit(scope);
-    wanted.known.extend(record.pending.sites.as_ref().and_then(|it| it.overtaken_by.clone()));
+    wanted.known.extend(record.sites_before.as_ref().and_then(|it| it.overtaken_by.clone()));
     let suspects = suspects.iter().map(|key| (key.clone(), declared(plan, key)));
     Some(WantedFix { suspects: Some(suspects.collect()), ..wanted })
 }
@@ -168,7 +168,7 @@ pub fn leave_open(
         let changed = old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path));
         signalled.extend(changed.map(|path| (key.clone(), path.clone())));
     }
-    if let Some(before) = &mut record.pending.sites {
+    if let Some(before) = &mut record.sites_before {
         before.signalled.append(&mut signalled);
         if let Overtaker::Commit(commit) = overtaker {
             before.overtaken_by = Some(commit.clone());

@@ -38,7 +38,7 @@ pub fn note(
     }
     // The next run judges an open change by the same answers.
     let is_over = applied.open.is_empty();
-    let before = record.pending.sites.as_ref().filter(|_| is_over);
+    let before = record.sites_before.as_ref().filter(|_| is_over);
     let changed = if is_over { changed_in(scope, plan, record, applied) } else { Keys::new() };
     let (name, is_at_front) = (scope.name(), has_worked_at_front(scope, plan, record, applied));
     let own = if changed.is_empty() { Vec::new() } else { of_target(scope, plan, record) };

@@ -38,7 +38,7 @@ pub fn review(
     planned: &[Action],
     record: &mut Record,
 ) -> bool {
-    let Consent { request, given, .. } = &record.pending.consent;
+    let Consent { request, given, .. } = &record.consent;
     let mut unplanned_refusals = unplanned_dangers(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
         && unplanned_refusals.is_empty()
@@ -67,7 +67,7 @@ pub fn review(
 
     // Take out what a commit has accepted earlier, and find what is refused without it.
     let before = record.accepted.clone();
-    let Consent { given, n_ended, used, .. } = record.pending.consent.clone();
+    let Consent { given, n_ended, used, .. } = record.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
     unplanned_refusals.retain(|danger| !record.accepted.contains(&danger.fingerprint));
     let refused = may_offer_id.then(|| acceptable(&at, &record.accepted)).flatten();
@@ -90,7 +90,7 @@ pub fn review(
         }
     }
     record.accepted.extend(consent.given.iter().flat_map(|given| given.dangers.clone()));
-    record.pending.consent = consent;
+    record.consent = consent;
     record.accepted != before
 }
 
@@ -103,15 +103,15 @@ pub fn unplanned_dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
 /// refusals is among the accepted ones any more. An open request gets its ID anew, since that
 /// depends on the release, which changes if another compose service's change has gone ahead.
 pub fn settle(scope: RunScope<'_>, new: &mut Record) {
-    if let Some(given) = &mut new.pending.consent.given {
+    if let Some(given) = &mut new.consent.given {
         given.dangers.retain(|it| new.accepted.contains(it));
         if given.dangers.is_empty() {
-            new.pending.consent.end();
+            new.consent.end();
         }
     }
-    if let Some(request) = new.pending.consent.request.take() {
-        let id = id_of(scope, new, &new.pending.consent.stakes);
-        new.pending.consent.request = Some(ConsentRequest { id, ..request });
+    if let Some(request) = new.consent.request.take() {
+        let id = id_of(scope, new, &new.consent.stakes);
+        new.consent.request = Some(ConsentRequest { id, ..request });
     }
 }
 
@@ -125,7 +125,7 @@ fn stake_of(danger: &Danger) -> String {
 /// the number of a release back, so the ID also depends on the number of the newest release and the
 /// count of ended consents, which do not go back.
 fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> String {
-    let moment = (record.release, record.newest_release, record.pending.consent.n_ended);
+    let moment = (record.release, record.newest_release, record.consent.n_ended);
     listed_ids::id_for(scope, &json!([hostname(), scope.name(), moment, stakes]).to_string())
 }
 

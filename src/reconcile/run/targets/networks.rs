@@ -85,10 +85,10 @@ pub fn left_behind(
 ) -> Option<Danger> {
     let record = &observation.record;
     let stack = desired.stacks.iter().find(|stack| stack.service(key).is_some());
-    let stack = stack.filter(|_| !record.pending.left_networks.is_empty())?;
+    let stack = stack.filter(|_| !record.left_networks.is_empty())?;
     let is_left = |name: &String| {
         let mut joined = observation.containers_of(key).flat_map(|it| &it.networks);
-        joined.any(|it| record.pending.left_networks.get(name) == Some(&it.id))
+        joined.any(|it| record.left_networks.get(name) == Some(&it.id))
     };
     find_changed(stack, record)
         .into_iter()

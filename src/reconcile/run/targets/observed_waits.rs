@@ -73,7 +73,7 @@ impl Target {
         for (waiter, why) in start_outage::waits(&at)? {
             found_waits.add(waiter, why);
         }
-        observation.record.pending.spared = still_spared;
+        observation.record.spared_by_upgrade = still_spared;
         // Wherever only a new image waits, show the planner the image of the release.
         let all = self.all_waits(scope, record, Some(observation));
         unpulled::keep_released(scope, record, all.images(), &mut observation.observed.images)?;

@@ -73,7 +73,7 @@ pub fn note(
         if !now.completed {
             watch(scope, new, &key, &own)?;
         } else if end_of(scope, new, &own)? == End::Success {
-            new.pending.baseline.set_role(&key, Role::Job);
+            new.health_baseline.set_role(&key, Role::Job);
         }
     }
     Ok(())
@@ -84,7 +84,7 @@ fn undecided(stack: &Stack, record: &Record) -> Vec<ServiceKey> {
     let (model, mut keys) = (stack.model(), Vec::new());
     for (name, service) in model.services().filter(|(name, _)| !model.is_awaited(name)) {
         let key = ServiceKey::new(model.project(), name);
-        let is_job = record.pending.baseline.role(&key) == Some(&Role::Job);
+        let is_job = record.health_baseline.role(&key) == Some(&Role::Job);
         if model.lifetime(name, service).may_end()
             || is_job && model.stated_lifetime(name, service).is_none()
         {
@@ -108,7 +108,7 @@ fn watch(
     let ids = BTreeSet::from_iter(containers.iter().map(|it| it.id.0.clone()));
     let age = first.created.and_then(|created| (scope.now() - created).to_std().ok());
     let has_lasted = age.is_some_and(|age| age >= scope.service.verify.probation);
-    let role = record.pending.baseline.role(key);
+    let role = record.health_baseline.role(key);
     let is_due = match role {
         _ if record.attempt(key).is_some()
             || record.service(key).is_some_and(|it| it.completed) =>
@@ -121,9 +121,9 @@ fn watch(
         Some(Role::Worker(_)) | None => has_lasted || first.is_young(),
     };
     if is_due && listens(scope, first)? {
-        record.pending.baseline.set_role(key, Role::Server);
+        record.health_baseline.set_role(key, Role::Server);
     } else if is_due && has_lasted && role != Some(&Role::Job) {
-        record.pending.baseline.set_role(key, Role::Worker(ids));
+        record.health_baseline.set_role(key, Role::Worker(ids));
     }
     Ok(())
 }
@@ -151,7 +151,7 @@ fn lifetime_of(
     let serves_as_stated = released.and_then(|it| model.stated_lifetime(name, it))
         == Some(Lifetime::Either)
         && containers.iter().any(|it| it.state == State::Running);
-    Ok(match record.pending.baseline.role(key) {
+    Ok(match record.health_baseline.role(key) {
         Some(Role::Job) => (!model.lifetime(name, service).may_end()).then_some(Lifetime::Either),
         _ if has_completed => None,
         Some(Role::Server)
@@ -188,8 +188,8 @@ fn end_of(scope: RunScope<'_>, record: &Record, containers: &[&Container]) -> Re
         if !is_up_since(clients.engine()?, seen.finished_at.unwrap_or(scope.now()), scope.now())? {
             return Ok(End::WithEngine);
         }
-        let is_done =
-            seen.has_succeeded() && !was_stopped_on_purpose(clients, &seen, &record.stopped)?;
+        let is_done = seen.has_succeeded()
+            && !was_stopped_on_purpose(clients, &seen, &record.stopped_by_hand)?;
         n_succeeded += usize::from(is_done);
     }
     Ok(if n_succeeded > 0 && n_succeeded == containers.len() { End::Success } else { End::Other })

@@ -33,7 +33,7 @@ pub fn enter(
     desired: &Desired,
     record: &mut Record,
 ) -> Result<(), Problem> {
-    if record.pending.spared.is_some() || stacks.resolve_error.is_some() {
+    if record.spared_by_upgrade.is_some() || stacks.resolve_error.is_some() {
         return Ok(());
     }
     let (has_run, mut spared) = (!record.projects.is_empty(), Vec::new());
@@ -49,7 +49,7 @@ pub fn enter(
             spared.push(Spared { sha256: hash_of(stack, &key, wanted), key });
         }
     }
-    record.pending.spared = Some(spared);
+    record.spared_by_upgrade = Some(spared);
     Ok(())
 }
 
@@ -100,7 +100,7 @@ fn hash_of(stack: &Stack, key: &ServiceKey, wanted: &DesiredService) -> String {
 /// Lets the spared compose services wait that are stale. Returns those that stay spared.
 pub fn review(at: &Versions<'_>, waiting: &mut WaitList) -> Option<Vec<Spared>> {
     let (record, observed) = (&at.observation.record, &at.observation.observed);
-    let mut spared = record.pending.spared.clone()?;
+    let mut spared = record.spared_by_upgrade.clone()?;
     if spared.is_empty() || at.stacks.resolve_error.is_some() {
         return Some(spared);
     }

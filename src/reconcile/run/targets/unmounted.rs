@@ -56,7 +56,7 @@ pub(super) fn enter(
     let going_back = going_back(scope, outlook);
     let is_asked_for = scope.is_preview() || clients.urgency.asked_at.is_some();
     let Observation { containers, observed, record, .. } = observation;
-    let mut earlier = std::mem::take(&mut record.pending.searched);
+    let mut earlier = std::mem::take(&mut record.layer_databases);
     for container in containers.iter() {
         let (key, id) = (container.key(), &container.id.0);
         let known = earlier.remove(id);
@@ -74,15 +74,15 @@ pub(super) fn enter(
         let is_waiting =
             deletes(&waiting, container) || finds.is_some() && waiting.iter().any(awaits_start);
         if going_back.contains(&key) || !is_due && !is_waiting {
-            record.pending.searched.extend(finds.map(|it| (id.clone(), it)));
+            record.layer_databases.extend(finds.map(|it| (id.clone(), it)));
             continue;
         }
         let mut databases = match known {
             Some(known) if !is_due && !is_asked_for => known,
             known => databases_in(scope, container, known.unwrap_or_default())?,
         };
-        record.pending.searched.insert(id.clone(), databases.clone());
-        databases.retain(|it| !record.pending.disposable.contains(&it.fingerprint(&key)));
+        record.layer_databases.insert(id.clone(), databases.clone());
+        databases.retain(|it| !record.disposable_databases.contains(&it.fingerprint(&key)));
         if databases.is_empty() {
             continue;
         }
@@ -104,11 +104,11 @@ pub fn has_database(
     record: &Record,
     container: &Container,
 ) -> Result<bool, Problem> {
-    let known = record.pending.searched.get(&container.id.0).cloned().unwrap_or_default();
+    let known = record.layer_databases.get(&container.id.0).cloned().unwrap_or_default();
     let found = databases_in(scope, container, known)?;
     Ok(found
         .iter()
-        .any(|it| !record.pending.disposable.contains(&it.fingerprint(&container.key()))))
+        .any(|it| !record.disposable_databases.contains(&it.fingerprint(&container.key()))))
 }
 
 /// The actions that git asks for and that may become due, in place of those that are.

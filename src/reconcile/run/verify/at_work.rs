@@ -302,7 +302,7 @@ fn is_stalled(
 ) -> bool {
     work == Work::ShortLived
         || work == Work::Lasting && has_outlasted(scope, plan, key, seen, PATIENCE)
-        || plan.observation.record.pending.baseline.stalled.contains(&seen.id.0)
+        || plan.observation.record.health_baseline.stalled.contains(&seen.id.0)
 }
 
 /// Returns true if the change of a container has begun longer ago than its timeout and `patience`.

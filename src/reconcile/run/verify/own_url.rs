@@ -298,7 +298,7 @@ fn changes_to_check(
     record: &Record,
     applied: &Applied,
 ) -> BTreeSet<ServiceKey> {
-    let has_sites = are_checked(scope.service) || record.pending.sites.is_some();
+    let has_sites = are_checked(scope.service) || record.sites_before.is_some();
     let has_url_or_sites = scope.service.health.local_url.is_some() || has_sites;
     // A service that is being taken down is not expected to answer.
     if !has_url_or_sites || scope.service.has_left_git() {

@@ -80,7 +80,7 @@ impl SiteCheck {
         if changed.is_empty() || !are_checked(scope.service) {
             return SiteCheck::default();
         }
-        let before = record.pending.sites.clone().unwrap_or_default();
+        let before = record.sites_before.clone().unwrap_or_default();
         let mut open = select(scope, plan, record, applied, &before, changed);
         let mut in_git = OthersInGit::default();
         for watched in open.iter_mut().filter(|it| matches!(it.owed_by, OwedBy::OwnStack(_))) {

@@ -44,7 +44,7 @@ pub fn of(
 /// The paths that existing containers may mount, be they in git or not: those of the release, of
 /// compose services that git has dropped (`left`), and of unfinished changes (`attempts`).
 fn mounted_now(top: &Path, record: &Record) -> BTreeSet<String> {
-    let projects = record.projects.values().chain(record.left.values());
+    let projects = record.projects.values().chain(record.orphans.values());
     let attempts = record.attempts.values().flatten().map(|(_, attempt)| &attempt.goal);
     let versions = projects.flat_map(|project| project.services.values()).chain(attempts);
     versions
