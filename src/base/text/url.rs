@@ -3,6 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
 
 /// The parts of `scheme://user@place/tail`.
 #[derive(Clone, Copy)]
@@ -35,30 +36,9 @@ impl<'a> UrlParts<'a> {
 
 /// The `Authorization` header for the `user:password` of a URL (RFC 7617), as curl sends it.
 pub fn basic_authorization(user: &str) -> String {
-    let mut plain = unescape(user);
+    let mut plain = Vec::from_iter(percent_decode_str(user));
     plain.extend((!user.contains(':')).then_some(b':'));
     format!("Basic {}", STANDARD.encode(plain))
-}
-
-/// Decodes percent-encoding. Invalid escapes stay as they are.
-fn unescape(text: &str) -> Vec<u8> {
-    let mut plain = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let code = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = code.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match code.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) if *first == b'%' => {
-                plain.push(byte);
-                rest = &after[2..];
-            }
-            _ => {
-                plain.push(*first);
-                rest = after;
-            }
-        }
-    }
-    plain
 }
 
 #[cfg(test)]

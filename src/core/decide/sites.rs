@@ -9,11 +9,15 @@ use std::fmt;
 
 pub use lock::{Lock, Locks};
 pub use origin::{HTTP_PORT, HTTPS_PORT, Origin};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use renew_base::text::url::UrlParts;
 pub use reply::{Destination, Pace, Precedent, Reply, Screen};
 
-/// The characters that stand in a request as they are, beside letters and digits (RFC 3986).
-const PLAIN_IN_PATH: &[u8] = b"-._~!$&'()*+,;=:@/?%";
+/// The characters that cannot stand in a request as they are (RFC 3986).
+#[rustfmt::skip] // A table.
+const ESCAPED_IN_PATH: &AsciiSet = &CONTROLS
+    .add(b' ').add(b'"').add(b'#').add(b'<').add(b'>').add(b'[').add(b'\\').add(b']')
+    .add(b'^').add(b'`').add(b'{').add(b'|').add(b'}');
 
 /// A host name with a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,15 +142,8 @@ impl fmt::Display for Site {
 
 /// Makes a path fit for the first line of a request.
 fn encoded(path: &str) -> String {
-    let mut text = String::from(if path.starts_with('/') { "" } else { "/" });
-    for byte in path.bytes() {
-        if byte.is_ascii_alphanumeric() || PLAIN_IN_PATH.contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            text += &format!("%{byte:02X}");
-        }
-    }
-    text
+    let slash = if path.starts_with('/') { "" } else { "/" };
+    format!("{slash}{}", utf8_percent_encode(path, ESCAPED_IN_PATH))
 }
 
 #[cfg(test)]

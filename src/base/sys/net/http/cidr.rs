@@ -1,54 +1,43 @@
 //! Address blocks such as `10.0.0.0/8`. Knows nothing of names: it never asks a resolver.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::str::FromStr;
+
+use ipnet::{IpAdd, IpNet};
 
 /// An address and how many of its leading bits count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cidr {
-    address: IpAddr,
-    bits: u8,
-}
+pub struct Cidr(IpNet);
 
 impl Cidr {
     /// Returns true if `address` lies in this block. IPv4 and IPv6 never match each other.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let other = Cidr { address, bits: self.bits };
-        address.is_ipv4() == self.address.is_ipv4() && other.start() == self.start()
+        self.0.contains(&address)
     }
 
     /// The address of the block itself.
     pub fn start(&self) -> IpAddr {
-        match self.address {
-            IpAddr::V4(address) => {
-                let mask = u32::MAX.checked_shl(32 - u32::from(self.bits)).unwrap_or(0);
-                Ipv4Addr::from_bits(address.to_bits() & mask).into()
-            }
-            IpAddr::V6(address) => {
-                let mask = u128::MAX.checked_shl(128 - u32::from(self.bits)).unwrap_or(0);
-                Ipv6Addr::from_bits(address.to_bits() & mask).into()
-            }
-        }
+        self.0.network()
     }
 
     /// The address after [`Cidr::start`].
     pub fn first(&self) -> IpAddr {
         match self.start() {
-            IpAddr::V4(start) => Ipv4Addr::from_bits(start.to_bits().saturating_add(1)).into(),
-            IpAddr::V6(start) => Ipv6Addr::from_bits(start.to_bits().saturating_add(1)).into(),
+            IpAddr::V4(start) => start.saturating_add(1).into(),
+            IpAddr::V6(start) => start.saturating_add(1).into(),
         }
     }
 
     /// Returns true if the blocks share an address, in which case one contains the other.
     pub fn overlaps(&self, other: &Cidr) -> bool {
-        self.contains(other.address) || other.contains(self.address)
+        self.0.contains(&other.0) || other.0.contains(&self.0)
     }
 }
 
 impl fmt::Display for Cidr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.bits)
+        write!(f, "{}", self.0)
     }
 }
 
@@ -56,14 +45,13 @@ impl FromStr for Cidr {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Cidr, ()> {
-        let (address, bits) = match text.split_once('/') {
-            Some((address, bits)) => (address, Some(bits.parse::<u8>().map_err(drop)?)),
-            None => (text, None),
+        // The parser of `IpNet` needs a slash, and accepts the ambiguous `010.0.0.0`.
+        let Some((address, bits)) = text.split_once('/') else {
+            return Ok(Cidr(text.parse::<IpAddr>().map_err(drop)?.into()));
         };
-        let address: IpAddr = address.parse().map_err(drop)?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.unwrap_or(most);
-        if bits > most { Err(()) } else { Ok(Cidr { address, bits }) }
+        IpNet::new(address.parse().map_err(drop)?, bits.parse().map_err(drop)?)
+            .map(Cidr)
+            .map_err(drop)
     }
 }
 
@@ -99,7 +87,9 @@ mod tests {
             assert_eq!(block.overlaps(&other), expected, "{block} and {other}");
             assert_eq!(other.overlaps(&block), expected, "{other} and {block}");
         }
-        for broken in ["", "10.0.0.0/33", "::/129", "host/8", "10.0.0.0/", "10.0.0/8"] {
+        for broken in
+            ["", "10.0.0.0/33", "::/129", "host/8", "10.0.0.0/", "10.0.0/8", "010.0.0.0/8"]
+        {
             assert!(broken.parse::<Cidr>().is_err(), "{broken}");
         }
     }

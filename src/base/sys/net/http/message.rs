@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 /// The largest answer that is read unless the request says otherwise.
 const BODY_BYTES_MAX: u64 = 1024 * 1024;
 
@@ -118,25 +120,16 @@ pub struct Response {
     pub body: Vec<u8>,
 }
 
+/// All but the unreserved characters (RFC 3986, 2.3).
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/').remove(b':').remove(b'@');
+
 /// Percent-encodes everything but unreserved characters, for a query value or a path segment.
 pub fn escape(text: &str) -> String {
-    escape_except(text, "")
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 /// Like [`escape`], for a path that keeps its slashes, as in an image reference.
 pub fn escape_path(text: &str) -> String {
-    escape_except(text, "/:@")
-}
-
-fn escape_except(text: &str, kept: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        let char = char::from(byte);
-        if char.is_ascii_alphanumeric() || "-._~".contains(char) || kept.contains(char) {
-            escaped.push(char);
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
+    utf8_percent_encode(text, RESERVED_IN_PATH).to_string()
 }
