@@ -7,7 +7,7 @@ use crate::text::glob::wildcard;
 pub fn excludes(rules: &str, path: &str) -> bool {
     let names =
         |text| str::split(text, '/').filter(|it| !["", "."].contains(it)).collect::<Vec<_>>();
-    let lines = rules.trim_start_matches('\u{feff}').lines().filter(|line| !line.starts_with('#'));
+    let lines = rules.lines().filter(|line| !line.starts_with('#'));
     let last = lines.map(str::trim).rfind(|rule| {
         let pattern = names(rule.trim_start_matches('!').trim());
         !pattern.is_empty() && begins_with(&names(path), &pattern)
@@ -39,7 +39,7 @@ mod tests {
             ("data", false),
             (".renew-data", false),
             ("**/.renew-data", true),
-            ("\u{feff}./app/.renew-data/ \r\n", true),
+            ("./app/.renew-data/ \r\n", true),
             ("/app", true),
             ("*/.*", true),
             ("*\n!src", true),

@@ -19,7 +19,7 @@ pub struct Assignment {
 
 /// Everything that an env file sets, in its order.
 pub fn assignments(text: &str) -> Vec<Assignment> {
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let text = text.replace("\r\n", "\n");
     let mut reader = Reader { rest: &text, line: 1 };
     std::iter::from_fn(|| reader.next()).collect()
 }
@@ -187,7 +187,6 @@ mod tests {
             ("A: yaml\nB:2\n", &["1 A=yaml", "2 B=2"]),
             ("A=x # why\nB=x#y\n", &["1 A=x", "2 B=x#y"]),
             ("A=1\r\nB='2'\r\n", &["1 A=1", "2 B=2"]),
-            ("\u{feff}A=1\n", &["1 A=1"]),
             ("A\nB=\nC", &["1 A=", "2 B=", "3 C="]),
             ("A=\"one\nCOMPOSE_FILE=no\"\nB=2", &["1 A=one\nCOMPOSE_FILE=no", "3 B=2"]),
             ("A='one\nB=no'\nC=3", &["1 A=one\nB=no", "3 C=3"]),

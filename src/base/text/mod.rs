@@ -1,5 +1,6 @@
 //! Text helpers that know nothing of renew.
 
+pub mod decode;
 pub mod dockerignore;
 pub mod dotenv;
 pub mod glob;

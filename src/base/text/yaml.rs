@@ -210,7 +210,7 @@ pub fn may_be_stack(text: &str) -> bool {
 
 /// The lines of a YAML file. A carriage return ends one, also without a line feed.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'))
+    text.lines().flat_map(|line| line.split('\r'))
 }
 
 /// The characters outside of quotes, with their offsets. Only a word can begin with a quote.
@@ -299,7 +299,7 @@ mod tests {
         for text in [
             "name: shop # a: b\ninclude:\n- a.yml\n- path: b.yml\n  env_file: c\nservices:\n\n  \
              web: &web\n    command: |\n      image: no\n\n      it's\n    image: \"r:5/w#1\"\n  db:\n",
-            "\u{feff}'name': 'shop'\r\ninclude: [a.yml, {path: [b.yml]}]\r\nservices:\r\n  \
+            "'name': 'shop'\r\ninclude: [a.yml, {path: [b.yml]}]\r\nservices:\r\n  \
              web: {command: 'a, image: no}', image: r:5/w#1}\r\n  db: {}\r\n",
             "name: shop\rinclude: [a.yml, {path: b.yml}]\rservices:\r  web:\r    image: r:5/w#1\r  db:\r",
             "{\"name\":\"shop\", \"include\": [\"a.yml\", {\"path\": \"b.yml\"}], # [\n\

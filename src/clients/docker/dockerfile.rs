@@ -184,7 +184,7 @@ fn instructions(text: &str) -> Vec<Instruction> {
     for whole in text.split_inclusive('\n') {
         start = if joined.is_empty() { end } else { start };
         end += whole.len();
-        let line = whole.trim_start_matches('\u{feff}').trim_end();
+        let line = whole.trim_end();
         if let Some(mark) = open_documents.last() {
             if line.trim_start() == mark {
                 open_documents.pop();
@@ -210,7 +210,7 @@ fn instructions(text: &str) -> Vec<Instruction> {
 
 /// The character that continues a line. A directive at the top can change it.
 fn escape_character(text: &str) -> char {
-    let lines = text.trim_start_matches('\u{feff}').lines();
+    let lines = text.lines();
     let mut directives = lines.map_while(|line| line.strip_prefix('#')?.split_once('='));
     let is_changed = directives
         .any(|(name, value)| name.trim().eq_ignore_ascii_case("escape") && value.trim() == "`");
@@ -289,7 +289,7 @@ mod tests {
                       FROM alpine\nCOPY --from=BUILD /a /a\nRUN --mount=type=bind,from=2,target=/t x";
         for (text, target, expected) in [
             ("FROM alpine:3", "", "alpine:3"),
-            ("\u{feff}from alpine\r\nRUN x\r\n", "", "alpine"),
+            ("from alpine\r\nRUN x\r\n", "", "alpine"),
             (
                 "# FROM old\n\n  FROM --platform=$BUILDPLATFORM \\\n# why\n  alpine AS a",
                 "",

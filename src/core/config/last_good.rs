@@ -14,6 +14,7 @@ use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::path::normal;
 use renew_base::sys::disk::trust::{Owners, ReadError};
 use renew_base::sys::disk::{fs, trust};
+use renew_base::text::decode::utf8_text;
 
 /// Read by later versions too: a change of meaning needs another number.
 const VERSION: u32 = 1;
@@ -93,7 +94,7 @@ impl Written {
     }
 
     fn in_text(text: &[u8], config_path: &Path) -> Written {
-        let text = blanked(&String::from_utf8_lossy(text));
+        let text = blanked(&utf8_text(text));
         let dir = config_path.parent().unwrap_or(Path::new("/"));
         let path_at = |key| salvage(&text, key).and_then(|text| path::on_host(dir, &text).ok());
         Written { state_dir: path_at("state_dir"), repo_dir: path_at("dir"), dir: dir.into() }

@@ -8,6 +8,7 @@
 
 use renew_base::problem::Cause;
 use renew_base::sys::disk::path::normal;
+use renew_base::text::decode::utf8_text;
 use std::path::{Path, PathBuf};
 
 use checks::cross_checks;
@@ -145,8 +146,6 @@ pub struct Loaded {
 /// Everything that is wrong, in the order of the text. A file made for another version of renew
 /// gives that one error only.
 pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
-    // Editors of other systems put a byte order mark first; RFC 8259 lets a parser ignore it.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     if text.len() as u64 > FILE_BYTES_MAX {
         let message = format!("is larger than {FILE_BYTES_MAX} bytes");
         return Err(vec![Diagnostic::of_file(path, message.into())]);
@@ -156,12 +155,18 @@ pub fn parse(text: &[u8], path: &Path) -> Result<Loaded, Vec<Diagnostic>> {
         sink.error(offset, path_in, problem);
         sink.finish(path, source).0
     };
-    let source = std::str::from_utf8(text).map_err(|cause| {
-        let good = text.get(..cause.valid_up_to()).unwrap_or_default();
-        let source = std::str::from_utf8(good).unwrap_or_default();
+    if let Err(cause) = std::str::from_utf8(text) {
+        let good = utf8_text(text.get(..cause.valid_up_to()).unwrap_or_default());
         let message = "is not UTF-8 text from here on";
-        fail(source, source.len(), "", ValueError::new(message, "save the file as UTF-8"))
-    })?;
+        return Err(fail(
+            &good,
+            good.len(),
+            "",
+            ValueError::new(message, "save the file as UTF-8"),
+        ));
+    }
+    // Editors of other systems put a byte order mark first; RFC 8259 lets a parser ignore it.
+    let source = &*utf8_text(text);
     let mut root =
         json::parse(source).map_err(|error| fail(source, error.offset, "", error.into()))?;
     if !matches!(root.value, json::Value::Object(_)) {

@@ -18,6 +18,7 @@ use crate::observe::orphans::is_stopped_orphan;
 use crate::preflight::{Blocked, Claim, claims_of};
 use renew_base::maps::IntoMap;
 use renew_base::problem::Problem;
+use renew_base::sys::disk::fs;
 use renew_clients::docker::engine::{Container, ContainerId};
 use renew_core::config::Service;
 use renew_core::config::value::choice::Mode;
@@ -217,7 +218,7 @@ fn text_of(cx: &Context<'_>, other: &Service) -> String {
         if let Some(path) = path.to_str()
             && let Ok(Some(content)) = cx.git.content_at(&cx.target.id, path)
         {
-            texts.push(String::from_utf8_lossy(&content).into_owned());
+            texts.push(fs::text_of(path.as_ref(), &content));
         }
     }
     texts.join("\n")

@@ -16,6 +16,7 @@ use renew_base::sys::disk::folders;
 use renew_base::sys::disk::fs::{real, text_or_empty};
 use renew_base::sys::disk::path::{is_yaml, normal};
 use renew_base::sys::sha256::sha256;
+use renew_base::text::decode::valid_yaml_text;
 use renew_base::text::suggest::nearest;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::Engine;
@@ -129,7 +130,8 @@ fn is_shared(service: &Service, entry: &String) -> bool {
 pub fn find(service: &Service, stacks: &[Stack], git: &Git<'_>) -> Result<Places, Problem> {
     // A file that a filter decrypts is text only in the working tree.
     let text = |(file, oid): (&String, &String)| {
-        let committed = git.content_of(oid).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let committed =
+            git.content_of(oid).ok().and_then(|bytes| valid_yaml_text(&bytes).map(String::from));
         committed.unwrap_or_else(|| text_or_empty(&git.top().join(file), FILE_BYTES_MAX))
     };
     let stacks = stacks.iter().map(|stack| {

@@ -16,6 +16,7 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::secrets;
 use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::sys::sha256::sha256;
+use renew_base::text::decode::utf8_text;
 use renew_clients::connections::Clients;
 use renew_clients::docker::compose::TempFile;
 use renew_core::config::Service;
@@ -58,7 +59,7 @@ pub fn decrypt(
         SecretCommand { failure_cause: Cause::DecryptCommand, argv: &service.decrypt_command };
     let plain = output.clone().and_then(|plain| match read_by {
         ReadBy::Compose => command.variables(plain),
-        ReadBy::Container if extension_if_sops(&String::from_utf8_lossy(&plain)).is_some() => {
+        ReadBy::Container if extension_if_sops(&utf8_text(&plain)).is_some() => {
             Err(command.still_encrypted())
         }
         ReadBy::Container => Ok(plain),
@@ -67,7 +68,7 @@ pub fn decrypt(
         let message = format!("cannot decrypt {file}: {}", problem.message);
         problem.with_message(message)
     })?;
-    secrets::know(of_env_file(&String::from_utf8_lossy(&plain)));
+    secrets::know(of_env_file(&utf8_text(&plain)));
     Ok(plain)
 }
 

@@ -15,6 +15,7 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::sys;
 use renew_base::sys::container::Access;
 use renew_base::sys::exec::{Done, ExecError, Exit, Job};
+use renew_base::text::decode::utf8_text;
 use renew_base::text::dotenv::assignments;
 use renew_clients::connections::Clients;
 use renew_clients::docker::own_container::require_sight;
@@ -122,7 +123,7 @@ impl SecretCommand<'_> {
 
     /// Passes the `output` of the command on if it can serve as an env file.
     pub fn variables(&self, output: Vec<u8>) -> Result<Vec<u8>, Problem> {
-        let text = String::from_utf8_lossy(&output);
+        let text = utf8_text(&output);
         let values: Vec<String> = assignments(&text).into_iter().map(|one| one.value).collect();
         // Output whose values are all empty is accepted only from `decrypt_command`, since an
         // encrypted file may hold only placeholders. From `env_command` it is an error, because a

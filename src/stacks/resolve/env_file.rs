@@ -18,6 +18,7 @@ use renew_base::sys::disk::fs::{Stamp, read_bounded};
 use renew_base::sys::exec::Cancel;
 use renew_base::sys::sha256::sha256;
 use renew_base::sys::time::clock::Clock;
+use renew_base::text::decode::utf8_text;
 use renew_base::text::dotenv::assignments;
 use renew_clients::connections::Clients;
 use renew_clients::docker::compose::TempFile;
@@ -81,7 +82,7 @@ impl Env {
     }
 
     fn with_content(path: &Path, content: Vec<u8>) -> Result<Env, Problem> {
-        let text = String::from_utf8_lossy(&content);
+        let text = utf8_text(&content);
         secrets::know(of_env_file(&text));
         refuse_compose_keys(path, &text)?;
         let sha256 = sha256(&content);
@@ -104,7 +105,7 @@ impl Env {
     /// The content, which must never be printed.
     pub fn text(&self) -> Cow<'_, str> {
         match self {
-            Env::Read(file) => String::from_utf8_lossy(&file.content),
+            Env::Read(file) => utf8_text(&file.content),
             Env::None | Env::Lost => Cow::Borrowed(""),
         }
     }

@@ -78,8 +78,7 @@ mod tests {
 
     #[test]
     fn a_slip_in_the_name_is_found() {
-        let text =
-            "\u{feff}x-renw:\r\n  heal: none\rx-rneew: {}\nx-redis: {}\nx-env:\n  x-renw: 1\n";
+        let text = "x-renw:\r\n  heal: none\rx-rneew: {}\nx-redis: {}\nx-env:\n  x-renw: 1\n";
         let places = find([("own".to_owned(), text.to_owned())].into_iter(), |_| true).unwrap();
         assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [1, 3]);
     }

@@ -46,7 +46,7 @@ pub fn unset_variables(
 /// Judges by a section that compose files have, since either kind of file may have any name.
 fn is_compose_file(text: &str) -> bool {
     let keys = text.lines().filter_map(|line| line.split_once(':'));
-    keys.map(|(key, _)| key.trim_matches(['\u{feff}', '{', ' ', '"', '\''])).any(|key| {
+    keys.map(|(key, _)| key.trim_matches(['{', ' ', '"', '\''])).any(|key| {
         ["services", "include", "volumes", "networks", "secrets", "configs"].contains(&key)
     })
 }

@@ -17,6 +17,7 @@ use super::outlines::{entry_at, file_at};
 use renew_base::problem::{Problem, Trouble};
 use renew_base::sys::disk::fs::{Stamp, real};
 use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::decode::utf8_text;
 use renew_base::text::dotenv;
 use renew_clients::connections::Clients;
 use renew_clients::git::{self, EntryKind, Git, Listing, Move, Tracked};
@@ -364,5 +365,5 @@ fn ends_of(file: &Path) -> [PathBuf; 2] {
 
 /// The files that `COMPOSE_FILE` lists in the content of an `.env`.
 fn items_in(env: &[u8]) -> Vec<String> {
-    dotenv::compose_files(&String::from_utf8_lossy(env))
+    dotenv::compose_files(&utf8_text(env))
 }

@@ -14,6 +14,7 @@ use std::path::Path;
 use renew_base::key_text::KeyText;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::decode::yaml_text;
 use renew_base::text::yaml::Yaml;
 use renew_clients::git::worktree::untracking;
 use renew_clients::git::{Commit, Git, Move};
@@ -147,5 +148,5 @@ fn compose_inputs(config: &Config, state: &StateDir) -> BTreeSet<String> {
 
 /// Returns true if a YAML file has a top-level key of a compose file.
 fn has_sections(content: &[u8]) -> bool {
-    Yaml::read(&String::from_utf8_lossy(content)).keys(&[]).iter().any(|key| SECTIONS.contains(key))
+    Yaml::read(&yaml_text(content)).keys(&[]).iter().any(|key| SECTIONS.contains(key))
 }

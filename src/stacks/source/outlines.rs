@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use renew_base::problem::Problem;
 use renew_base::sys::disk::path::follow_links;
+use renew_base::text::decode::yaml_text;
 use renew_base::text::yaml::Yaml;
 use renew_clients::git::{EntryKind, Git, Listing, TreeEntry};
 use renew_core::config::discover::{StackFolder, file_in};
@@ -44,7 +45,7 @@ impl Outlines {
             let outline = outlines.0.entry(folder.clone()).or_default();
             for file in stack.files.iter().map(|name| git.base().join(file_in(folder, name))) {
                 let Some(entry) = file_at(&file, listing, &links) else { continue };
-                let text = String::from_utf8_lossy(&git.content(entry)?).into_owned();
+                let text = yaml_text(&git.content(entry)?).into_owned();
                 let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
                 outline.extend(words.map(|word| format!("word {word}")));
                 let yaml = Yaml::read(&text);

@@ -12,7 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use chrono::TimeDelta;
 use rustix::fs::{Mode, OFlags};
 
+use crate::sys::disk::path::is_yaml;
 use crate::sys::time::clock::{Clock, SystemClock};
+use crate::text::decode::{utf8_text, yaml_text};
 
 /// Precedes the process id in every temporary name. Service names, and so the names of permanent
 /// files, cannot contain it.
@@ -58,9 +60,14 @@ pub fn read_bounded(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     read_handle(&handle_of(path)?, path, limit)
 }
 
-/// Like [`read_bounded`], as lossy UTF-8. Returns an empty text on any error.
+/// Like [`read_bounded`], as text. Returns an empty text on any error.
 pub fn text_or_empty(path: &Path, limit: u64) -> String {
-    String::from_utf8_lossy(&read_bounded(path, limit).unwrap_or_default()).into_owned()
+    text_of(path, &read_bounded(path, limit).unwrap_or_default())
+}
+
+/// Decodes the `content` of a file, which is YAML if its name says so.
+pub fn text_of(path: &Path, content: &[u8]) -> String {
+    if is_yaml(path) { yaml_text(content) } else { utf8_text(content) }.into_owned()
 }
 
 /// The entries of a `folder` below `root`, as paths from there. Those that are no text are left out.

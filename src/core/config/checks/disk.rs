@@ -13,6 +13,7 @@ use crate::config::{Config, Diagnostic, Loaded, Place, PlaceKind, Service, defau
 use renew_base::problem::Cause;
 use renew_base::sys::disk::fs;
 use renew_base::sys::disk::path::normal;
+use renew_base::text::decode::yaml_text;
 use renew_base::text::dotenv;
 use renew_base::text::yaml::Yaml;
 
@@ -87,7 +88,10 @@ type Outlines<'c> = HashMap<&'c PathBuf, Outline>;
 fn read_outlines(config: &Config) -> Outlines<'_> {
     let mut outlines = Outlines::new();
     for file in config.services.iter().flat_map(|service| service.stacks.iter().flatten()) {
-        let Some(text) = text_of(&config.repo.dir.join(file)) else { continue };
+        let Ok(content) = fs::read_bounded(&config.repo.dir.join(file), COMPOSE_BYTES_MAX) else {
+            continue;
+        };
+        let text = yaml_text(&content);
         let name =
             Yaml::read(&text).value(&["name"]).filter(|it| !it.is_empty()).map(str::to_owned);
         outlines.insert(file, Outline { name, mounts: risks::mounts_in(&text) });
@@ -176,7 +180,7 @@ fn check_unlisted(loaded: &Loaded, named: &HashSet<&Path>, found: &mut Findings)
             continue;
         }
         let env = file.with_file_name(".env");
-        let text = text_of(&dir.join(&env)).unwrap_or_default();
+        let text = fs::text_or_empty(&dir.join(&env), COMPOSE_BYTES_MAX);
         let own = loaded.config.services[place.service].stacks.concat();
         let is_listed = |name: &String| own.contains(&normal(&file.with_file_name(name)));
         // A later file of a stack may lie in a folder that has a stack of its own.
@@ -294,15 +298,11 @@ fn project_of(
     let root = &config.repo.dir;
     let first = files.first().map(|file| root.join(file)).unwrap_or_default();
     let dir = first.parent().unwrap_or(root);
-    let env = text_of(&dir.join(".env")).unwrap_or_default();
+    let env = fs::text_or_empty(&dir.join(".env"), COMPOSE_BYTES_MAX);
     let declared = dotenv::value_of(&env, "COMPOSE_PROJECT_NAME")
         .or_else(|| files.iter().rev().find_map(|file| outlines.get(file)?.name.clone()));
     match declared {
         Some(name) => dotenv::expanded(&name, &|name| dotenv::value_of(&env, name)),
         None => name::normalised_project(&dir.file_name().unwrap_or_default().to_string_lossy()),
     }
-}
-
-fn text_of(path: &Path) -> Option<String> {
-    String::from_utf8(fs::read_bounded(path, COMPOSE_BYTES_MAX).ok()?).ok()
 }

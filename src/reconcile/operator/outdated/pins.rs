@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::context::Context;
 use renew_base::secrets::{self, hide};
+use renew_base::sys::disk::fs;
 use renew_base::text::dotenv::assignments;
 use renew_base::text::yaml::Yaml;
 use renew_clients::docker::engine::Platform;
@@ -106,7 +107,7 @@ fn texts_of(cx: &Context<'_>, stack: &Stack) -> Vec<(String, String)> {
     paths.extend(&own);
     let text_of = |path: &str| {
         let content = cx.git.content_at(&cx.target.id, path).ok()??;
-        Some(String::from_iter(content.into_iter().map(char::from)))
+        Some(fs::text_of(path.as_ref(), &content))
     };
     let has_several = paths.len() > 1;
     let read = |path: &String| {

@@ -14,7 +14,7 @@ use super::selection::{FILE_BYTES_MAX, file_name, is_exportable, is_yaml_or_env}
 use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
-use renew_base::sys::disk::fs::read_bounded;
+use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::sys::disk::path::is_yaml;
 use renew_clients::git::{self, Git, Listing, TreeEntry};
 
@@ -55,12 +55,12 @@ impl Filters {
     /// files whose names occur in an exported YAML file.
     pub(super) fn apply(&self, git: &Git<'_>, files: &[TreeEntry<'_>]) -> Result<(), Problem> {
         let attributes = self.concatenate(|path| file_name(path) == ".gitattributes");
-        if !git::worktree::filtered::may_filter(git, &attributes) {
+        if !git::worktree::filtered::may_filter(git, attributes.as_bytes()) {
             return Ok(());
         }
         self.in_use.set(true);
         let yaml = self.concatenate(|path| is_yaml(path));
-        let yaml = String::from_utf8_lossy(&yaml);
+
         let mut inputs = files.to_vec();
         inputs.retain(|entry| is_yaml_or_env(entry.path) || yaml.contains(file_name(entry.path)));
         self.apply_to(git, &inputs).map(drop)
@@ -117,12 +117,11 @@ impl Filters {
     }
 
     /// Joins the contents of the exported files whose path `matches`.
-    fn concatenate(&self, matches: fn(&str) -> bool) -> Vec<u8> {
-        let mut all = Vec::new();
+    fn concatenate(&self, matches: fn(&str) -> bool) -> String {
+        let mut all = String::new();
         for entry in self.listing.entries().filter(is_exportable) {
             if matches(entry.path) {
-                let content = read_bounded(&self.root.join(entry.path), FILE_BYTES_MAX);
-                all.extend(content.unwrap_or_default());
+                all += &text_or_empty(&self.root.join(entry.path), FILE_BYTES_MAX);
             }
         }
         all

@@ -14,7 +14,8 @@ use super::{Export, WriteError};
 use renew_base::problem::Problem;
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::fs::{read_bounded, real};
-use renew_base::sys::disk::path::normal;
+use renew_base::sys::disk::path::{is_yaml, normal};
+use renew_base::text::decode::valid_yaml_text;
 use renew_clients::git::{EntryKind, Git, TreeEntry};
 
 /// Writes those of the `files` that the export lacks, and applies git's checkout filters to them.
@@ -113,7 +114,12 @@ pub fn redirect(
     for entry in files.iter().filter_map(|file| file_of_commit(export, file, &export.root)) {
         let place = export.root.join(entry.path);
         let content = read_bounded(&place, FILE_BYTES_MAX).unwrap_or_default();
-        let Ok(before) = String::from_utf8(content) else { continue };
+        // An env file in UTF-16 stays as it is, for compose to refuse.
+        let before = match is_yaml(entry.path) {
+            true => valid_yaml_text(&content).map(String::from),
+            false => String::from_utf8(content).ok(),
+        };
+        let Some(before) = before else { continue };
         let mut text = before.clone();
         for path in bypassed {
             let mirrored = export.surroundings.place(path);

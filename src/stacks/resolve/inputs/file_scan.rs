@@ -24,9 +24,10 @@ use crate::resolve::spec::DEADLINE;
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::sys::disk::fs::{read_bounded, real, text_or_empty};
 use renew_base::sys::disk::path::normal;
+use renew_base::text::decode::yaml_text;
 use renew_base::text::dotenv::assignments;
 use renew_clients::docker::compose::{Compose, Scope, TempFile, home, required_in_copy};
-use texts::{decode, documents, escape_dollars};
+use texts::{documents, escape_dollars};
 
 /// How far the authors of a stack are trusted. This matters when compose cannot parse the files one
 /// by one, which usually means that the files are broken.
@@ -360,7 +361,7 @@ impl FileScan<'_> {
                 let text = read_bounded(file, BYTES_MAX).map_err(|why| {
                     inconclusive(&self.scope, &format!("{}: {why}", file.display()))
                 })?;
-                let text = decode(&text);
+                let text = yaml_text(&text).into_owned();
                 if text.contains("%TAG !") {
                     return Err(inconclusive(&self.scope, "they rename YAML tags with %TAG"));
                 }
@@ -402,7 +403,7 @@ impl FileScan<'_> {
     fn name_line(&self) -> String {
         let mut files = self.scope.files.iter().rev().filter(|_| self.scope.project.is_none());
         let line = files.find_map(|file| {
-            let text = decode(&read_bounded(file, BYTES_MAX).ok()?);
+            let text = yaml_text(&read_bounded(file, BYTES_MAX).ok()?).into_owned();
             text.lines()
                 .find(|line| line.starts_with("name: ") && !line.contains(['*', '&', '|', '>']))
                 .map(str::to_owned)

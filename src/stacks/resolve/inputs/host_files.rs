@@ -17,7 +17,7 @@ use crate::resolve::export::{Export, Opened};
 use crate::resolve::spec::StackSpec;
 use crate::resolve::{Resolver, settings_places};
 use renew_base::maps::IntoMap;
-use renew_base::sys::disk::fs::{Stamp, read_bounded, text_or_empty};
+use renew_base::sys::disk::fs::{Stamp, read_bounded, text_of, text_or_empty};
 use renew_base::sys::disk::path::{is_yaml, normal};
 use renew_base::text::dotenv::assignments;
 use renew_core::state::record::settings::SettingsPlaces;
@@ -165,7 +165,8 @@ impl Resolver<'_> {
             let exported =
                 inside.and_then(|path| read_bounded(&export.root().join(path), BYTES_MAX).ok());
             if let Some(content) = exported.or_else(|| read_bounded(&path, BYTES_MAX).ok()) {
-                texts.push((path, String::from_utf8_lossy(&content).into_owned()));
+                let text = text_of(&path, &content);
+                texts.push((path, text));
             }
         }
         texts

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::observe::Observation;
 use crate::run::scope::RunScope;
 use renew_base::problem::Problem;
+use renew_base::text::decode::utf8_text;
 use renew_base::text::dockerignore;
 use renew_clients::git;
 use renew_stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
@@ -70,7 +71,7 @@ fn find(scope: RunScope<'_>, source: &Source<'_>) -> Result<Option<String>, Prob
         let rules = cx.git.content_at(&cx.target.id, own.unwrap_or(&usual))?.unwrap_or_default();
         let is_hidden = |path: &PathBuf| {
             let inside = path.strip_prefix(context).unwrap_or(path).to_string_lossy();
-            dockerignore::excludes(&String::from_utf8_lossy(&rules), &inside)
+            dockerignore::excludes(&utf8_text(&rules), &inside)
         };
         found.extend(
             untracked.iter().filter(|path| !is_hidden(path)).map(|path| path.display().to_string()),

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::texts::decode;
 use super::{Authors, FileScan, NamedFiles};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::fs::{check_regular, read_bounded};
+use renew_base::text::decode::yaml_text;
 
 /// The size limit of a file that compose reads.
 const BYTES_MAX: u64 = 16 << 20;
@@ -57,7 +57,7 @@ impl NamedFiles {
 
 fn may_name_files(file: &Path) -> bool {
     let text = read_bounded(file, BYTES_MAX).unwrap_or_default();
-    let text = decode(&text);
+    let text = yaml_text(&text);
     SIGNS.iter().any(|sign| text.contains(sign))
 }
 

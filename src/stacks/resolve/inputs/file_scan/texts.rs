@@ -5,15 +5,6 @@
 /// The line breaks of YAML (yaml.org/spec/1.1, b-char).
 const BREAKS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
-/// Decodes a YAML file: UTF-16 after a byte order mark, else UTF-8 (yaml.org/spec/1.1, 5.2).
-pub fn decode(bytes: &[u8]) -> String {
-    match bytes {
-        [0xff, 0xfe, ..] => String::from_utf16le_lossy(bytes),
-        [0xfe, 0xff, ..] => String::from_utf16be_lossy(bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    }
-}
-
 /// Prevents interpolation by doubling every `$`, including those written as escapes.
 pub fn escape_dollars(text: &str) -> String {
     let dollars = ["$", r"\x24", r"\u0024", r"\U00000024"];
@@ -22,6 +13,7 @@ pub fn escape_dollars(text: &str) -> String {
 
 /// Splits YAML into its documents and indents each by two spaces.
 pub fn documents(text: &str) -> Vec<String> {
+    // Compose skips a second byte order mark too. Indented, it would become a part of the first key.
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let mut documents = vec![String::new()];
     for line in text.split_inclusive(BREAKS) {
