@@ -20,6 +20,7 @@ use doco_cd::Deployment;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys;
 use renew_base::sys::disk::path::is_yaml;
+use renew_base::text::yaml::Yaml;
 use renew_core::config::checks::disk::OVERRIDES;
 use renew_core::config::value::name::{compose_project, normalised_project};
 use tree::{DEVELOPMENT, PRODUCTION, Tree, folder_of, is_called, listed, name_of, shown};
@@ -255,8 +256,9 @@ fn offer(
 
 /// Returns true if each compose service of a file has an image.
 fn is_complete(tree: &Tree, file: &Path) -> bool {
-    let yaml = tree.yaml(file);
-    yaml.is_stack() && yaml.keys(&["services"]).iter().all(|name| yaml.has_image(name))
+    let has_images = |yaml: Yaml| yaml.keys(&["services"]).iter().all(|name| yaml.has_image(name));
+    // An unknown part may have the missing image.
+    tree.is_stack(file) && tree.yaml(file).map_or(true, has_images)
 }
 
 /// Finds the stacks that are files with names of their own. They are added if they outnumber the others.
@@ -273,7 +275,7 @@ fn add_files(scan: &ComposeFileScan<'_>, draft: &mut Draft) {
                 && inactive::by_name(draft.selection.unnamed_part(&file.with_extension("")))
                     .is_none()
                 && !scan.files.iter().any(|other| file.starts_with(folder_of(other)))
-                && tree.yaml(file).is_stack()
+                && tree.is_stack(file)
         })
         .collect();
     let parts: BTreeSet<PathBuf> = files.iter().flat_map(|file| tree.named_by(file)).collect();
@@ -293,8 +295,8 @@ fn add_files(scan: &ComposeFileScan<'_>, draft: &mut Draft) {
         let is_base = |other: &Path| {
             name.starts_with(&service_name(other))
                 && tree.declared_project(&[other.to_owned()]) == project
-                && tree.yaml(other).keys(&["services"]).contains(
-                    &tree.yaml(file).keys(&["services"]).first().copied().unwrap_or_default(),
+                && tree.known_yaml(other).keys(&["services"]).contains(
+                    &tree.known_yaml(file).keys(&["services"]).first().copied().unwrap_or_default(),
                 )
                 && (project.is_some() || service_name(other) == service_name(folder_of(other)))
         };

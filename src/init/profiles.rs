@@ -17,8 +17,10 @@ pub fn configure(tree: &Tree, draft: &mut Draft) -> Result<(), Problem> {
         BTreeMap::<String, BTreeSet<String>>::new(),
     );
     for service in &mut draft.services {
-        for yaml in
-            tree.with_named_yaml(service.compose_files.concat()).iter().map(|file| tree.yaml(file))
+        for yaml in tree
+            .with_named_yaml(service.compose_files.concat())
+            .iter()
+            .map(|file| tree.known_yaml(file))
         {
             for name in yaml.keys(&["services"]) {
                 let own: Vec<String> = yaml

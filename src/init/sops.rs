@@ -62,7 +62,7 @@ pub fn configure<'t>(tree: &'t Tree, draft: &mut Draft) -> Vec<&'t PathBuf> {
 fn encrypted_secrets(tree: &Tree, draft: &Draft) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for file in tree.with_named_yaml(draft.files().cloned().collect()) {
-        let yaml = tree.yaml(&file);
+        let yaml = tree.known_yaml(&file);
         for section in ["secrets", "configs"] {
             let paths = yaml
                 .keys(&[section])

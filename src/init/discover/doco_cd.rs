@@ -7,7 +7,7 @@ use super::tree::{Tree, folder_of, name_of};
 use crate::init::draft::Draft;
 use crate::init::entry::DraftService;
 use renew_base::sys::disk::path::{is_yaml, normal};
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_core::config::value::name::normalised_project;
 
 const FILES: [&str; 2] = [".doco-cd.yaml", ".doco-cd.yml"];
@@ -37,8 +37,7 @@ fn documents(tree: &Tree) -> Vec<Yaml> {
 }
 
 fn documents_in(tree: &Tree, file: &Path) -> Vec<Yaml> {
-    let text = tree.text(file);
-    text.split("\n---").map(Yaml::read).filter(|yaml| !yaml.keys(&[]).is_empty()).collect()
+    Yaml::read_each(&tree.text(file)).unwrap_or_else(Incomplete::known_part)
 }
 
 /// Names the variables that doco-cd supplied, from its files in any folder and for any target.
@@ -49,6 +48,13 @@ pub fn note_variables(tree: &Tree, draft: &mut Draft) {
     };
     let files = tree.files.iter().filter(|it| name_of(it).starts_with(".doco-cd") && is_yaml(it));
     for file in Vec::from_iter(files.filter(|it| is_near(it))) {
+        if Yaml::read_each(&tree.text(file)).is_err() {
+            draft.notes.push(format!(
+                "a part of {} cannot be read. Compare its projects, files and variables with this \
+                 configuration",
+                file.display()
+            ));
+        }
         let mut names = BTreeSet::new();
         for document in documents_in(tree, file) {
             for section in ["external_secrets", "environment"] {

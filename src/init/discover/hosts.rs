@@ -30,7 +30,8 @@ fn of_variants(tree: &Tree, hostname: &str, draft: &mut Draft) {
         let Some(project) = intended_project(tree, service) else { continue };
         let mut shared = BTreeSet::new();
         for file in tree.with_named_yaml(files) {
-            shared.extend(tree.yaml(&file).keys(&["services"]).into_iter().map(str::to_owned));
+            shared
+                .extend(tree.known_yaml(&file).keys(&["services"]).into_iter().map(str::to_owned));
         }
         if name_of(folder_of(folder)) == project && !shared.contains(name_of(folder)) {
             shared.insert(String::new());

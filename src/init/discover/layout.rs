@@ -20,7 +20,7 @@ impl Layout {
             Layout::Files { names, .. } => {
                 let is_match = wildcard(names, name_of(file))
                     && !name_of(file).starts_with(['.', '_'])
-                    && tree.yaml(file).is_stack();
+                    && tree.is_stack(file);
                 Vec::from_iter(is_match.then(|| file.to_owned()))
             }
         }

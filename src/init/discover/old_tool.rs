@@ -6,7 +6,7 @@ use super::tree::{Tree, name_of};
 use crate::doctor::UPDATERS;
 use crate::init::draft::Draft;
 use crate::init::entry::{DraftService, OBSERVE};
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 
 /// Tools that deploy only what they are told to, and may stay as a part of a stack.
 const CONSOLES: &[&str] = &[
@@ -32,6 +32,7 @@ const GIT_SETTINGS: &[&str] = &["URL", "REPO", "REPOSITORY", "BRANCH"];
 pub fn examine(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Option<String> {
     let (mut updaters, mut consoles, mut others) = (Vec::new(), Vec::new(), Vec::new());
     for yaml in parts::documents(tree, service) {
+        let yaml = yaml.unwrap_or_else(Incomplete::known_part);
         for name in yaml.keys(&["services"]) {
             let image = yaml.value(&["services", name, "image"]).unwrap_or_default();
             let is_agent = AGENTS.iter().any(|agent| image.contains(agent));

@@ -8,14 +8,14 @@ use crate::init::entry::DraftService;
 use crate::init::selection::Selection;
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::path::normal;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_stacks::resolve::inputs::included::with_included;
 
 /// Such files are there for compose or for people, and not for a container.
 const UNMOUNTED_FILE_WORDS: &[&str] = &["compose", "env", "md"];
 
 /// The compose files of a stack, and those that they include, directly or not.
-pub fn documents(tree: &Tree, service: &DraftService) -> Vec<Yaml> {
+pub fn documents(tree: &Tree, service: &DraftService) -> Vec<Result<Yaml, Incomplete>> {
     let files = with_included(&service.compose_files.concat(), &|file| tree.text(file));
     files.iter().map(|(_, text)| Yaml::read(text)).collect()
 }
@@ -24,10 +24,11 @@ pub fn documents(tree: &Tree, service: &DraftService) -> Vec<Yaml> {
 pub fn amends(tree: &Tree, service: &DraftService, selection: &Selection) -> Option<String> {
     let mut above = service.folder().ancestors().skip(1);
     let whole = above.find_map(|folder| tree.default_files(folder).into_iter().next())?;
-    let documents = documents(tree, service);
+    // An unknown part may have the image.
+    let documents: Vec<Yaml> =
+        documents(tree, service).into_iter().collect::<Result<_, _>>().ok()?;
     let mut names = documents.iter().flat_map(|yaml| yaml.keys(&["services"]));
-    let name =
-        names.find(|name| *name != "<<" && !documents.iter().any(|it| it.has_image(name)))?;
+    let name = names.find(|name| !documents.iter().any(|it| it.has_image(name)))?;
     Some(format!(
         "{name} has no image there, so it may only amend {}. To lay it over that file, start over with {}",
         whole.display(),
@@ -39,7 +40,7 @@ pub fn amends(tree: &Tree, service: &DraftService, selection: &Selection) -> Opt
 /// top. Compose reads all paths from the folder of the first file, so this one is meant to follow another.
 pub fn examine(tree: &Tree, service: &DraftService) -> Option<String> {
     let files = service.compose_files.iter().flatten();
-    let mounts = files.flat_map(|file| relative_mounts(&tree.yaml(file)));
+    let mounts = files.flat_map(|file| relative_mounts(&tree.known_yaml(file)));
     let (present, absent): (Vec<_>, Vec<_>) =
         mounts.partition(|path| is_present(tree, &normal(&service.folder().join(path))));
     let mounts_own_files =

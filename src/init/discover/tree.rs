@@ -8,11 +8,12 @@ use renew_base::problem::foreign::decrypt::is_encrypted;
 use renew_base::sys::disk::fs::{real, text_or_empty};
 use renew_base::sys::disk::path::{is_yaml, normal};
 use renew_base::text::dotenv;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml, seems_stack};
 use renew_clients::git::{self, EntryKind, Git};
 use renew_core::config::default_files::{ENV, compose_files_among};
 use renew_core::config::discover::{Choice, Folder, NoEvidence, Rules, file_in};
 use renew_core::config::value::name::normalised_project;
+use renew_stacks::resolve::inputs::included::included_by;
 
 /// Words in the name of a compose file for a server.
 pub const PRODUCTION: &[&str] = &["prod", "production", "deploy"];
@@ -96,8 +97,18 @@ impl Tree {
     }
 
     /// The values of a YAML file.
-    pub fn yaml(&self, file: &Path) -> Yaml {
+    pub fn yaml(&self, file: &Path) -> Result<Yaml, Incomplete> {
         Yaml::read(&self.text(file))
+    }
+
+    /// The values of a YAML file that can be read, for a caller that concludes nothing from a lack.
+    pub fn known_yaml(&self, file: &Path) -> Yaml {
+        self.yaml(file).unwrap_or_else(Incomplete::known_part)
+    }
+
+    /// Returns true for a file that seems to be a stack by itself.
+    pub fn is_stack(&self, file: &Path) -> bool {
+        seems_stack(&self.text(file))
     }
 
     /// A variable in the `.env` of a folder, unless it is encrypted.
@@ -136,16 +147,20 @@ impl Tree {
         let with_main = |it: &'f Path| Some((it, self.default_files(it).into_iter().next()?));
         let mut homes = own.ancestors().filter_map(with_main);
         let Some((home, main)) = homes.find(|(_, main)| main != file) else { return own };
-        let (above, yaml) = (self.yaml(&main), self.yaml(file));
-        let amends = |name: &&str| !yaml.has_image(name) && above.has_image(name);
-        let is_laid_over = yaml.keys(&["services"]).iter().any(amends)
+        let above = self.known_yaml(&main);
+        let amends = |yaml: Yaml| {
+            yaml.keys(&["services"])
+                .iter()
+                .any(|name| !yaml.has_image(name) && above.has_image(name))
+        };
+        let is_laid_over = self.yaml(file).is_ok_and(amends)
             || self.listed_files(home).iter().any(|it| folder_of(it) == own);
         if is_laid_over { home } else { own }
     }
 
     /// The project that the files of a stack name. Variables are not expanded.
     pub fn declared_project(&self, files: &[PathBuf]) -> Option<String> {
-        let in_file = |file: &PathBuf| self.yaml(file).value(&["name"]).map(str::to_owned);
+        let in_file = |file: &PathBuf| self.known_yaml(file).value(&["name"]).map(str::to_owned);
         self.variable(folder_of(files.first()?), "COMPOSE_PROJECT_NAME")
             .or_else(|| files.iter().rev().find_map(in_file))
     }
@@ -158,7 +173,7 @@ impl Tree {
 
     /// The files under the `include` of a compose file.
     pub fn included_by(&self, file: &Path) -> Vec<PathBuf> {
-        self.yaml(file).included().iter().map(|path| normal(&folder_of(file).join(path))).collect()
+        included_by(file, &self.text(file))
     }
 
     /// Some files, and the YAML files that they name, directly or not.

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use super::Context;
 use renew_base::sys::disk::fs::text_or_empty;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_core::config::Service;
 use renew_core::config::value::name::normalised_project;
 use renew_stacks::resolve::env_file::BYTES_MAX;
@@ -68,10 +68,16 @@ impl Context<'_> {
         // configuration, else from `name:` in a compose file, else from the folder.
         service.stacks.iter().map(|files| StackSpec::new(service, files, self.git.base())).any(
             |spec| {
-                let files: Vec<Yaml> = with_included(&spec.files, &read)
-                    .iter()
-                    .map(|(_, text)| Yaml::read(text))
-                    .collect();
+                let mut files = Vec::new();
+                for (_, text) in with_included(&spec.files, &read) {
+                    let yaml = Yaml::read(&text);
+                    // An unknown part may declare any name whose end the file has.
+                    if yaml.is_err() && name.rsplit('_').next().is_some_and(|it| text.contains(it))
+                    {
+                        return true;
+                    }
+                    files.push(yaml.unwrap_or_else(Incomplete::known_part));
+                }
                 let folder = normalised_project(
                     &spec
                         .folder_in(self.git.top())

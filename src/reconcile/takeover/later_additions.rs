@@ -15,7 +15,7 @@ use renew_base::problem::Problem;
 use renew_base::sys::disk::fs::Stamp;
 use renew_base::sys::disk::path::is_yaml;
 use renew_base::text::decode::yaml_text;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_core::decide::plan::{Changes, Desired, ServiceKey};
 use renew_core::state::containers::stopped_orphans;
 use renew_core::state::{OrderStage, Record};
@@ -94,7 +94,9 @@ fn declared_in_git(cx: &Context<'_>, stack: &Stack) -> Result<Option<BTreeSet<St
     }
     let mut names = BTreeSet::new();
     for (_, id) in stack.resolved.tracked.iter().filter(|(path, _)| is_yaml(path)) {
-        let file = Yaml::read(&yaml_text(&cx.git.content_of(id)?));
+        // A compose service in an unknown part counts as the host's, and so is not removed.
+        let file =
+            Yaml::read(&yaml_text(&cx.git.content_of(id)?)).unwrap_or_else(Incomplete::known_part);
         names.extend(file.keys(&["services"]).into_iter().map(str::to_owned));
     }
     Ok(Some(names))

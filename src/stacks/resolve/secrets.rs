@@ -18,7 +18,7 @@ use renew_base::problem::foreign::compose::{
 use renew_base::secrets::{self, Secrets};
 use renew_base::sys::disk::path::is_yaml;
 use renew_base::text::dotenv::assignments;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 
 /// The length limit of a variable's name. A line of a key or certificate is longer.
 const NAME_CHARS_MAX: usize = 40;
@@ -102,9 +102,11 @@ pub fn places(model: Model<'_>) -> BTreeSet<String> {
     all.filter(|place| secrets::may_show(place)).collect()
 }
 
+/// In doubt a file is no compose file, so that its values are hidden.
 fn is_compose_file(path: &Path, text: &str) -> bool {
     is_yaml(path)
         && Yaml::read(text)
+            .unwrap_or_else(Incomplete::known_part)
             .keys(&[])
             .iter()
             .any(|key| ["services", "include", "networks", "volumes"].contains(key))

@@ -4,7 +4,7 @@
 //! that is misspelt, not at the top level, or in an included file. The resolved model has no line
 //! numbers and lacks the blocks that compose drops, so this searches the text. It reads no disk.
 
-use renew_base::text::yaml::{Scalar, Yaml, lines};
+use renew_base::text::yaml::{Incomplete, Scalar, Yaml, lines, words};
 use renew_core::config::stack_settings::KEY;
 use renew_core::state::record::settings::SettingsPlaces;
 
@@ -21,10 +21,12 @@ pub fn find(
         if !text.to_ascii_lowercase().contains(KEY) {
             continue;
         }
-        let (yaml, mut last_block) = (Yaml::read(&text), None);
+        let read = Yaml::read(&text);
+        let has_unknown_part = read.is_err();
+        let (yaml, mut last_block) = (read.unwrap_or_else(Incomplete::known_part), None);
         // Each scalar comes with the `keys` that lead to it. `x-renew` may be one of those, or an
         // item of `labels`. A block has many scalars, and is noted only at the first.
-        for Scalar { keys, value, line } in yaml.scalars() {
+        for Scalar { keys, value, line, .. } in yaml.scalars() {
             let label = keys.last().is_some_and(|key| key == "labels").then_some(value);
             let Some(depth) = keys.iter().chain(label).position(|key| is_renew_key(key)) else {
                 continue;
@@ -38,6 +40,13 @@ pub fn find(
             } else if begins_block {
                 places.dropped.insert((file.clone(), *line));
             }
+        }
+        // The block may be in the unknown part, which compose then has to read.
+        if has_unknown_part && last_block.is_none() && is_stack_file(&file) {
+            let has_key =
+                |line: &str| words(line).iter().any(|it| it.text.trim_end_matches(':') == KEY);
+            let found = (1..).zip(lines(&text)).find(|(_, line)| has_key(line));
+            places.blocks.extend(found.map(|(number, _)| (file, number)));
         }
     }
     Some(places).filter(|places| *places != SettingsPlaces::default())
@@ -74,6 +83,13 @@ mod tests {
             (vec![("own".to_owned(), 2)], 3)
         );
         assert_eq!(Vec::from_iter(places.dropped.iter().map(|(_, line)| *line)), [6, 8, 10, 1]);
+    }
+
+    #[test]
+    fn an_error_hides_no_block() {
+        let text = "# x-renew: no\n{a: @, x-renew: {heal: none}}".to_owned();
+        let places = find([("own".to_owned(), text)].into_iter(), |_| true).unwrap();
+        assert_eq!(places.blocks, [("own".to_owned(), 2)]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use renew_base::key_text::KeyText;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::path::{is_yaml, normal};
 use renew_base::text::decode::yaml_text;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_clients::git::worktree::untracking;
 use renew_clients::git::{Commit, Git, Move};
 use renew_core::config::Config;
@@ -146,7 +146,9 @@ fn compose_inputs(config: &Config, state: &StateDir) -> BTreeSet<String> {
     inputs
 }
 
-/// Returns true if a YAML file has a top-level key of a compose file.
+/// Returns true if a YAML file has a top-level key of a compose file. In doubt it has none, so that
+/// it is not deleted.
 fn has_sections(content: &[u8]) -> bool {
-    Yaml::read(&yaml_text(content)).keys(&[]).iter().any(|key| SECTIONS.contains(key))
+    let yaml = Yaml::read(&yaml_text(content)).unwrap_or_else(Incomplete::known_part);
+    yaml.keys(&[]).iter().any(|key| SECTIONS.contains(key))
 }

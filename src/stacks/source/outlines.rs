@@ -47,10 +47,15 @@ impl Outlines {
                 let Some(entry) = file_at(&file, listing, &links) else { continue };
                 let text = yaml_text(&git.content(entry)?).into_owned();
                 let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
-                outline.extend(words.map(|word| format!("word {word}")));
+                outline.extend(words.clone().map(|word| format!("word {word}")));
                 let yaml = Yaml::read(&text);
-                outline.extend(yaml.keys(&["services"]).iter().map(|it| format!("service {it}")));
-                outline.extend(yaml.keys(&["volumes"]).iter().map(|it| format!("volume {it}")));
+                for (kind, section) in [("service", "services"), ("volume", "volumes")] {
+                    // In a file that cannot be parsed, any word may be such a name.
+                    let names = yaml
+                        .as_ref()
+                        .map_or_else(|_| words.clone().collect(), |it| it.keys(&[section]));
+                    outline.extend(names.iter().map(|name| format!("{kind} {name}")));
+                }
             }
         }
         Ok(outlines)

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Compose;
 use super::options::Scope;
-use renew_base::problem::Problem;
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys;
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::exec::{Done, Job, Output};
@@ -26,9 +26,11 @@ impl Compose<'_> {
         scope: &Scope,
         deadline: Duration,
     ) -> Result<Done, Problem> {
-        let yaml = Yaml::read(
-            &self.run_config(&self.scoped(scope, deadline).arg("config"), scope)?.text(),
-        );
+        let printed = self.run_config(&self.scoped(scope, deadline).arg("config"), scope)?.text();
+        let yaml = Yaml::read(&printed).map_err(|_| {
+            let message = "cannot read the keys of `build.ssh` in the YAML that compose prints";
+            Problem::setup(Cause::ComposeConfig, message, "use `ssh: [default]` and an agent")
+        })?;
         let keys_of = |name: &str| yaml.values(&["services", name, "build", "ssh"]);
         let mut names = yaml.keys(&["services"]);
         names.retain(|name| !keys_of(name).is_empty());

@@ -15,7 +15,7 @@ use renew_base::sys::disk::fs;
 use renew_base::sys::disk::path::normal;
 use renew_base::text::decode::yaml_text;
 use renew_base::text::dotenv;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
@@ -92,8 +92,8 @@ fn read_outlines(config: &Config) -> Outlines<'_> {
             continue;
         };
         let text = yaml_text(&content);
-        let name =
-            Yaml::read(&text).value(&["name"]).filter(|it| !it.is_empty()).map(str::to_owned);
+        let yaml = Yaml::read(&text).unwrap_or_else(Incomplete::known_part);
+        let name = yaml.value(&["name"]).map(str::to_owned);
         outlines.insert(file, Outline { name, mounts: risks::mounts_in(&text) });
     }
     outlines

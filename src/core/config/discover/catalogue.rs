@@ -16,7 +16,7 @@ use renew_base::sys::disk::path::normal;
 use renew_base::sys::disk::trust::Owners;
 use renew_base::sys::disk::{fs, trust};
 use renew_base::text::decode::yaml_text;
-use renew_base::text::yaml::{Yaml, may_be_stack};
+use renew_base::text::yaml::{Yaml, may_be_stack, seems_stack};
 
 const FORMAT: u32 = 1;
 const FILE: &str = "folders.json";
@@ -208,9 +208,9 @@ impl Catalogue {
     /// Enters a file that a pattern selects, with its `content` if that can be read.
     pub fn enter_file(&mut self, file: String, content: Option<&[u8]>) {
         let text = content.map(yaml_text);
-        if text.as_ref().is_some_and(|text| Yaml::read(text).is_stack()) {
+        if text.as_deref().is_some_and(seems_stack) {
             self.folders.insert(file, StackFolder::of_file());
-        } else if text.is_none_or(|text| may_be_stack(&text)) {
+        } else if text.is_none_or(|text| may_be_stack(&text) || Yaml::read(&text).is_err()) {
             self.skipped.insert(file);
         }
     }

@@ -8,7 +8,7 @@ use crate::context::Context;
 use renew_base::secrets::{self, hide};
 use renew_base::sys::disk::fs;
 use renew_base::text::dotenv::assignments;
-use renew_base::text::yaml::Yaml;
+use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_clients::docker::engine::Platform;
 use renew_clients::docker::reference::{Named, Reference};
 use renew_core::config::Service;
@@ -121,7 +121,9 @@ fn texts_of(cx: &Context<'_>, stack: &Stack) -> Vec<(String, String)> {
 fn file_with<'t>(compose_service: &str, image: &str, texts: &'t [(String, String)]) -> &'t str {
     let last_with = |has: &dyn Fn(&str) -> bool| texts.iter().rev().find(|(_, text)| has(text));
     let written_in = |text: &str| {
-        Yaml::read(text).value(&["services", compose_service, "image"]).map(str::to_owned)
+        // An image in an unknown part is searched for by its text, like an inherited one.
+        let yaml = Yaml::read(text).unwrap_or_else(Incomplete::known_part);
+        yaml.value(&["services", compose_service, "image"]).map(str::to_owned)
     };
     let (name, tag) = name_and_tag(image);
     let own = last_with(&|text| written_in(text).is_some());

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use super::places::StandIns;
 use renew_base::sys::disk::path::is_yaml;
-use renew_base::text::yaml::{Scalar, Yaml};
+use renew_base::text::yaml::{Incomplete, Scalar, Yaml};
 
 /// The keys below which any text may stand.
 const FREE: [&str; 10] = [
@@ -49,10 +49,11 @@ enum Form {
 /// Returns up to two sets of stand-ins to try in turn: the likeliest ones for as many `names` as
 /// possible, and then more careful ones for fewer names.
 pub fn guesses<'n>(names: &[&'n str], texts: &[(PathBuf, String)]) -> Vec<StandIns<'n>> {
+    // A variable in an unknown part is guessed like one that only an env file uses.
     let files: Vec<Yaml> = texts
         .iter()
         .filter(|(path, _)| !names.is_empty() && is_yaml(path))
-        .map(|(_, text)| Yaml::read(text))
+        .map(|(_, text)| Yaml::read(text).unwrap_or_else(Incomplete::known_part))
         .collect();
     let (mut likely, mut careful) = (StandIns::new(), StandIns::new());
     for (index, name) in names.iter().enumerate() {

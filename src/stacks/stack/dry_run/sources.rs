@@ -11,7 +11,7 @@ use crate::resolve::secrets::hide_in_error;
 use renew_base::problem::foreign::compose::{blames_file, last_word, mentions, names_key};
 use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::sys::disk::path::is_yaml;
-use renew_base::text::yaml::{Scalar, Yaml};
+use renew_base::text::yaml::{Incomplete, Scalar, Yaml};
 use renew_core::config::value::ValueError;
 use renew_core::config::{Diagnostic, Extent};
 
@@ -38,7 +38,9 @@ impl Sources {
             let text = text_or_empty(&file, BYTES_MAX);
             // A further file counts as a compose file if its name ends like a YAML file.
             if is_yaml(&file) || compose_files.contains(&file) {
-                sources.documents.push((file.clone(), Yaml::read(&text)));
+                // Compose reports the error. The known part serves to find lines and stand-ins.
+                let yaml = Yaml::read(&text).unwrap_or_else(Incomplete::known_part);
+                sources.documents.push((file.clone(), yaml));
             }
             sources.texts.push((file, text));
         }
@@ -100,10 +102,10 @@ impl Sources {
     }
 }
 
-/// The keys that lead to a value, such as `web` and `image`. Leaves out `services` and YAML's merge
-/// key `<<`, which do not help to tell one place from another.
+/// The keys that lead to a value, such as `web` and `image`. Leaves out `services`, which does not
+/// help to tell one place from another.
 pub(super) fn own_keys(scalar: &Scalar) -> impl Iterator<Item = &str> {
-    scalar.keys.iter().map(String::as_str).filter(|key| !["services", "<<"].contains(key))
+    scalar.keys.iter().map(String::as_str).filter(|key| *key != "services")
 }
 
 /// Makes the entry with which `renew validate` reports a problem. It points to the `line` if that

@@ -163,7 +163,7 @@ fn word_for<'s>(name: &str, place: &Scalar, sources: &'s Sources) -> Option<&'s 
             sources.documents.iter().find_map(|(_, yaml)| {
                 // Pick a compose service that depends on no other, so that no cycle arises.
                 yaml.keys(&["services"]).into_iter().find(|service| {
-                    let ties = ["depends_on", "network_mode", "links", "profiles", "extends", "<<"];
+                    let ties = ["depends_on", "network_mode", "links", "profiles", "extends"];
                     !yaml.keys(&["services", service]).iter().any(|it| ties.contains(it))
                 })
             })
