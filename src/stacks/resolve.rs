@@ -297,8 +297,8 @@ impl<'a> Resolver<'a> {
         let (mounted, large) = self.prepare_mounts(export, spec, view)?;
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let recipes = recipe::of_model(self.git, export, view)?;
-        let compose_text = export.compose_text(&opened);
-        let commit = footprint::named_commit(self.revision.commit, &compose_text, &all_texts);
+        let yamls = export.opened_texts(&opened);
+        let commit = footprint::named_commit(self.revision.commit, &yamls.concat(), &all_texts);
         let whole = footprint::whole_paths(&mounted.all, &recipes, commit.as_ref());
         let services = self.services(&detour.scope, &model)?;
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
@@ -320,8 +320,8 @@ impl<'a> Resolver<'a> {
             linked: self.linked_paths(export, view),
             is_redirected: detour.is_taken(),
             settings: self.settings_places(export, spec, &opened, &named),
-            hides_label_files: hides_label_files(&compose_text, view),
-            names_gw_priority: names_key(&compose_text, "gw_priority"),
+            hides_label_files: hides_label_files(&yamls, view),
+            names_gw_priority: names_key(&yamls, "gw_priority"),
             recipes,
             default_platform: env.default_platform(&spec.folder_in(self.git.top()), &texts),
             secrets: secrets::in_model(&model, &texts, &spec.variables_in(self.git.top())),

@@ -313,8 +313,8 @@ impl Export {
         Ok(watch)
     }
 
-    /// The text of the opened compose files. It is in the repository, so it is not secret.
-    pub fn compose_text(&self, opened: &Opened) -> String {
+    /// The texts of the opened compose files. They are in the repository, so they are not secret.
+    pub fn opened_texts(&self, opened: &Opened) -> Vec<String> {
         let files = opened.tracked.iter().filter(|path| is_yaml(path));
         files.map(|path| text_or_empty(&self.root.join(path), BYTES_MAX)).collect()
     }

@@ -33,6 +33,7 @@ pub(super) fn explain(
     let resolution = export.surroundings().to_host(&problem.resolution);
     let problem =
         env.attribute_to_original(copy, problem.with_message(message).with_resolution(resolution));
-    let hidden = secrets::hide_in_error(&problem.message, texts, &export.compose_text(opened));
+    let hidden =
+        secrets::hide_in_error(&problem.message, texts, &export.opened_texts(opened).concat());
     problem.with_message(hidden)
 }

@@ -12,6 +12,7 @@ use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::path::normal;
 use renew_base::sys::disk::trust;
 use renew_base::sys::disk::trust::Owners;
+use renew_base::text::yaml::{Word, Yaml, words};
 
 /// The resolution for a mount that reaches a [`Sensitive`] directory.
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
@@ -115,26 +116,27 @@ impl Sensitive {
 /// `device: /a`. Relative paths are relative to the project.
 pub fn mounts_in(text: &str) -> BTreeSet<String> {
     let mut sources = BTreeSet::new();
-    for line in text.replace("${PWD}", ".").replace("$PWD", ".").lines() {
-        let mut before = "";
-        let words = line.split(|c: char| c.is_whitespace() || "'\",[]".contains(c));
-        let words = words.map(|word| word.trim_matches(['{', '}']));
-        for word in words.filter(|word| !word.is_empty()).take_while(|word| !word.starts_with('#'))
-        {
-            let source = match (before, word.split_once(":/")) {
-                ("source:" | "device:", _) => word,
-                // After any other key this is a list of search paths, or the like.
-                (key, _) if key.ends_with(':') && key != "volumes:" => "",
-                (_, Some((source, _))) => source,
-                (_, None) => "",
-            };
-            if source.starts_with(['.', '/']) {
-                sources.insert(source.to_owned());
-            }
-            before = word;
+    let yaml = Yaml::read(text).unwrap_or_else(|incomplete| {
+        // In an unknown part, any word without a key may be an item of `volumes`.
+        for Word { key, text } in words(text) {
+            sources.extend(mounted_path(key.unwrap_or("volumes"), text));
         }
+        incomplete.known_part()
+    });
+    for scalar in yaml.scalars() {
+        sources.extend(scalar.keys.last().and_then(|key| mounted_path(key, &scalar.value)));
     }
     sources
+}
+
+/// The path of the host that a `value` below a `key` mounts.
+fn mounted_path(key: &str, value: &str) -> Option<String> {
+    let source = match key {
+        "source" | "device" => value,
+        "volumes" => value.split_once(":/")?.0,
+        _ => return None,
+    };
+    Some(source.replace("${PWD}", ".").replace("$PWD", ".")).filter(|it| it.starts_with(['.', '/']))
 }
 
 #[cfg(test)]
@@ -144,15 +146,17 @@ mod tests {
     #[test]
     fn mounts_are_found_in_the_text() {
         for (text, expected) in [
-            ("  - .:/app", "."),
+            ("volumes:\n  - .:/app", "."),
             ("volumes: ['../:/a:ro', data:/b, \"/:/host\"]", "../ /"),
-            ("  - ${PWD}/.git:/git", "./.git"),
+            ("volumes:\n  - ${PWD}/.git:/git", "./.git"),
             ("- {type: bind, source: ., target: /a}", "."),
             ("device: \"/srv\"", "/srv"),
-            ("  - ${DATA}/:/data", ""),
-            ("  # - .:/app", ""),
+            ("volumes:\n  - ${DATA}/:/data", ""),
+            ("volumes:\n  # - .:/app", ""),
             ("PYTHONPATH: .:/lib", ""),
             ("url: http://host/", ""),
+            ("x: &a ./my files:/a\nvolumes: [*a]", "./my files"),
+            ("web: {user: @, volumes: [data:/a, .:/b]}", "."),
         ] {
             assert_eq!(Vec::from_iter(mounts_in(text)).join(" "), expected, "{text}");
         }

@@ -1,4 +1,4 @@
-//! Searches the lines of compose files for paths that compose may read.
+//! Searches compose files for paths that compose may read.
 //!
 //! A cached model is outdated when one of its input files changes. renew watches with inotify which
 //! files compose opens, but that misses env files with an absolute path, deep in an untracked
@@ -15,6 +15,7 @@ use crate::model::Model;
 use crate::resolve::export::selection::is_yaml_or_env;
 use renew_base::sys::disk::fs::PATH_BYTES_MAX;
 use renew_base::sys::disk::path::normal;
+use renew_base::text::yaml::{Word, Yaml, words};
 
 /// Keys of compose files whose values are files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];
@@ -25,63 +26,40 @@ const VIRTUAL_DIRS: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// The known values of variables.
 pub type Variables = BTreeMap<String, String>;
 
-/// Paths in a compose file that compose may read: the values of [`KEYS`], and items of lists.
-/// Variables are interpolated, and a relative path is joined to each of `folders`.
+/// Paths in a compose file that compose may read. Variables are interpolated, and a relative path
+/// is joined to each of `folders`.
 pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
-    // True while the list items belong to one of `KEYS`.
-    let mut in_file_list = false;
-    for line in text.lines() {
-        let line = line.trim_start().trim_start_matches("- ");
-        let (key, value) = match line.split_once(": ") {
-            Some((key, value)) => (key.trim(), value),
-            None => match line.trim_end().strip_suffix(':') {
-                Some(key) => {
-                    in_file_list = KEYS.contains(&key.trim());
-                    continue;
-                }
-                None => ("", line),
-            },
-        };
-        if !key.is_empty() && !KEYS.contains(&key) {
-            continue;
-        }
-        for item in items(value.split(" #").next().unwrap_or_default()) {
-            let Some(item) = interpolated(item, variables) else { continue };
-            let item = item.trim().trim_start_matches("path: ").trim_matches(['"', '\'']);
-            // An item with a slash may be a path anywhere. A bare name counts only as the value of
-            // one of `KEYS`, or in a list below one.
-            let is_path =
-                item.contains('/') || !item.is_empty() && (in_file_list || !key.is_empty());
-            if is_path && !item.contains([' ', ':', '$']) {
-                let found = folders.iter().map(|folder| normal(&folder.join(item)));
-                paths.extend(
-                    found.filter(|path| !VIRTUAL_DIRS.iter().any(|dir| path.starts_with(dir))),
-                );
-            }
+    for name in written_names(text) {
+        if let Some(name) = interpolated(&name, variables)
+            && !name.is_empty()
+            && !name.contains([' ', '\n', ':', '$'])
+        {
+            let found = folders.iter().map(|folder| normal(&folder.join(&name)));
+            paths
+                .extend(found.filter(|path| !VIRTUAL_DIRS.iter().any(|dir| path.starts_with(dir))));
         }
     }
     paths
 }
 
-/// Splits a YAML flow value into its items, but never inside `${…}`.
-fn items(value: &str) -> Vec<&str> {
-    let closing = closing(value);
-    let (mut items, mut begin, mut variable_end) = (Vec::new(), 0, 0);
-    for (at, c) in value.char_indices().filter(|(_, c)| ",[]{}".contains(*c)) {
-        if at < variable_end {
-            continue;
-        }
-        match closing.get(&at) {
-            Some(end) if c == '{' && value[..at].ends_with('$') => variable_end = end + 1,
-            _ => {
-                items.push(&value[begin..at]);
-                begin = at + 1;
+/// The values of [`KEYS`]. If a part of the text is unknown, the words that may be such values too.
+fn written_names(text: &str) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let yaml = Yaml::read(text).unwrap_or_else(|incomplete| {
+        for Word { key, text } in words(text) {
+            if key.map_or(text.contains(['/', '.']), |key| KEYS.contains(&key)) {
+                names.insert(text.to_owned());
             }
         }
+        incomplete.known_part()
+    });
+    for scalar in yaml.scalars() {
+        if scalar.keys.last().is_some_and(|key| KEYS.contains(&key.as_str())) {
+            names.insert(scalar.value.trim().to_owned());
+        }
     }
-    items.push(&value[begin..]);
-    items
+    names
 }
 
 /// Interpolates variables as compose does (compose-go `template/template.go`): `$NAME`, `${NAME}`,
@@ -256,8 +234,8 @@ services:
             "/repo/app/plain.env",
             "/repo/app/conf/d.env",
             "/repo/app/keys/db.env",
+            "/repo/base/common.yml",
         ];
-        // `{file: …}` on the line of another key is not taken apart further than its items.
         for path in expected {
             assert!(found.contains(&path.to_owned()), "{path} in {found:?}");
         }
@@ -265,6 +243,14 @@ services:
             p.contains("data") || p.ends_with("/db") || p.contains("tty") || p == "/srv"
         };
         assert!(!found.iter().any(strange), "{found:?}");
+    }
+
+    #[test]
+    fn neither_an_alias_nor_an_error_hides_a_file() {
+        for text in ["x: &a /etc/a.env\nenv_file: *a", "web: {user: @, env_file: [/etc/a.env]}"] {
+            let found = named_files(text, &[Path::new("/repo")], &Variables::new());
+            assert_eq!(Vec::from_iter(found), [Path::new("/etc/a.env")], "{text}");
+        }
     }
 
     fn variables(text: &str) -> Variables {
