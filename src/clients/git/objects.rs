@@ -21,7 +21,7 @@ pub use description::Commit;
 use listing::{EntryKind, Listing, TreeEntry};
 use renew_base::maps::IntoMap;
 use renew_base::problem::Problem;
-use renew_base::sys::disk::fs::PATH_BYTES_MAX;
+use renew_base::sys::disk::path::PATH_BYTES_MAX;
 
 /// The mode and content of a path in a commit or in the index.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use renew_base::sys::disk::fs::{self, PATH_BYTES_MAX, real};
-use renew_base::sys::disk::path::normal;
+use renew_base::sys::disk::fs::{self, real};
+use renew_base::sys::disk::path::{PATH_BYTES_MAX, normal};
 use renew_base::sys::disk::trust::{self, Owners};
 use renew_base::sys::sha256::sha256;
 use renew_base::sys::{container, env};

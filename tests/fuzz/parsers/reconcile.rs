@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{Parser, seen, text};
 use renew_base::problem::foreign::compose as foreign;
-use renew_base::sys::disk::fs::PATH_BYTES_MAX;
+use renew_base::sys::disk::path::PATH_BYTES_MAX;
 use renew_base::text::dotenv::assignments;
 use renew_clients::git::objects::names::is_plain;
 use renew_core::decide::plan::{Policy, ServiceKey};

@@ -12,16 +12,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use chrono::TimeDelta;
 use rustix::fs::{Mode, OFlags};
 
-use crate::sys::disk::path::is_yaml;
+use crate::sys::disk::path::{PATH_BYTES_MAX, is_yaml};
 use crate::sys::time::clock::{Clock, SystemClock};
 use crate::text::decode::{utf8_text, yaml_text};
 
 /// Precedes the process id in every temporary name. Service names, and so the names of permanent
 /// files, cannot contain it.
 pub(super) const PID_MARK: char = '~';
-
-/// No path is longer (`PATH_MAX` of limits.h).
-pub const PATH_BYTES_MAX: usize = 4096;
 
 /// Replaces `path` with `content`, mode 0600: temporary file in the same directory, fsync, rename,
 /// fsync of the directory. A crash at any instant leaves the old or the new content, never a mix.

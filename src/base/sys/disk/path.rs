@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 
-use super::fs::PATH_BYTES_MAX;
-
+/// No path is longer (`PATH_MAX` of limits.h).
+pub const PATH_BYTES_MAX: usize = 4096;
 /// The number of links that the kernel follows for one path (path_resolution(7)).
 pub const LINKS_MAX: usize = 40;
 

@@ -15,8 +15,7 @@ use std::{fs, io};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::beneath::Beneath;
 use renew_base::sys::disk::files::Files;
-use renew_base::sys::disk::fs::PATH_BYTES_MAX;
-use renew_base::sys::disk::path::LINKS_MAX;
+use renew_base::sys::disk::path::{LINKS_MAX, PATH_BYTES_MAX};
 use renew_clients::git::{Git, Listing};
 
 /// The end of a path after its links are followed.

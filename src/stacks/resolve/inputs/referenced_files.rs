@@ -13,8 +13,7 @@ use serde_json::Value;
 
 use crate::model::Model;
 use crate::resolve::export::selection::is_yaml_or_env;
-use renew_base::sys::disk::fs::PATH_BYTES_MAX;
-use renew_base::sys::disk::path::normal;
+use renew_base::sys::disk::path::{PATH_BYTES_MAX, normal};
 use renew_base::text::yaml::{Word, Yaml, words};
 
 /// Keys of compose files whose values are files that compose itself reads.

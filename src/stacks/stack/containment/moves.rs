@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use super::Contained;
 use crate::source::worktree::Worktree;
 use renew_base::problem::{Cause, Problem, Trouble};
-use renew_base::sys::disk::fs::{PATH_BYTES_MAX, real};
-use renew_base::sys::disk::path::follow_links;
+use renew_base::sys::disk::fs::real;
+use renew_base::sys::disk::path::{PATH_BYTES_MAX, follow_links};
 use renew_clients::git::{self, Commit, EntryKind, Git, Move};
 use renew_core::config::value::privilege::Ask;
 
