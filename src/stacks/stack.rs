@@ -31,7 +31,7 @@ mod stacks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::model::build::Supplier;
 use crate::model::{Model, hooks};
@@ -39,9 +39,9 @@ use crate::resolve::encrypted::encrypted_values;
 use crate::resolve::spec::{StackSpec, inputs};
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::is_reference;
+use renew_base::sys::sha256::sha256;
 use renew_clients::docker::engine::Container;
-use renew_core::decide::plan::Lifetime;
-use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::plan::{DesiredService, Lifetime, ServiceKey};
 use renew_core::state::{Resolved, ServiceRecord, UnsetVariable};
 
 use renew_base::sys::disk::fs::Stamp;
@@ -100,6 +100,12 @@ impl Stack {
     fn only_compose_changed(&self, deployed: &ServiceRecord) -> bool {
         deployed.inputs == self.initial_inputs_sha256
             && deployed.compose_version != self.resolved.compose_version
+    }
+
+    /// A hash of all that git declares for a compose service, and of the sources of its image.
+    pub fn sha256_with_sources(&self, name: &str, wanted: &DesiredService) -> String {
+        let sources = self.resolved.recipes.get(name).map(|recipe| &recipe.parts);
+        sha256(&json!([wanted.definition, wanted.image, wanted.files, sources]).to_string())
     }
 
     /// Returns true if the stack's compose is older than this major and minor version.

@@ -203,8 +203,7 @@ impl Target {
         }
         target.read_desired(scope);
         target.exempt_unfinished(scope, record)?;
-        spared::enter(scope, &target.stacks, &target.desired, record)?;
-        upgrade_record(record, &target.stacks, &target.desired, scope.top());
+        upgrade_record(cx.git, scope.service, &target.stacks, &target.desired, record)?;
         // An inner run (a rollback, or healing during a build) leaves this to the run that began
         // it. `claim` fails if another stack declares the same compose service.
         if !scope.is_inner() {

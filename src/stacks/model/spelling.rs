@@ -41,3 +41,11 @@ pub fn binds(service: &mut Value) -> impl Iterator<Item = &mut Value> {
     let mounts = service.get_mut("volumes").and_then(Value::as_array_mut);
     mounts.into_iter().flatten().filter(|mount| mount["bind"].is_object())
 }
+
+/// Gives the object `destination` the value that `source` has for a key, or takes the key away.
+pub fn copy(key: &str, source: &Value, destination: &mut Value) {
+    if let Some(destination) = destination.as_object_mut() {
+        destination.remove(key);
+        destination.extend(source.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+}

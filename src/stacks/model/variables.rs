@@ -17,11 +17,11 @@ use renew_clients::docker::compose::{Compose, Scope, TempFile};
 pub use super::dollars::plain;
 
 /// Key of a variable's value in the model. Compose ignores `x-` keys everywhere.
-const VALUE: &str = "x-value";
+pub(crate) const VALUE: &str = "x-value";
 /// Top-level key under which compose prints the requested values.
 const ANSWERS: &str = "x-renew-values";
 /// Sections whose entries can come from variables.
-const SECTIONS: &[&str] = &["configs", "secrets"];
+pub(crate) const SECTIONS: &[&str] = &["configs", "secrets"];
 
 /// Asks compose for the variables behind configs and secrets, and writes the values into the model.
 /// Returns compose's warnings about unset variables. Starts no process if there are no variables.
@@ -82,7 +82,7 @@ fn definitions(model: &Value) -> impl Iterator<Item = &Value> {
     SECTIONS.iter().filter_map(|section| model[*section].as_object()).flat_map(Map::values)
 }
 
-fn definitions_mut(model: &mut Value) -> Vec<&mut Map<String, Value>> {
+pub(crate) fn definitions_mut(model: &mut Value) -> Vec<&mut Map<String, Value>> {
     let mut all = Vec::new();
     for (name, section) in model.as_object_mut().into_iter().flatten() {
         if SECTIONS.contains(&name.as_str())
@@ -102,42 +102,6 @@ pub fn hidden(model: &Value) -> impl Iterator<Item = String> {
 /// The text of a top-level config or secret, from its variable or its `content`.
 pub fn content(entry: &Value) -> Option<String> {
     entry.get(VALUE).unwrap_or(&entry["content"]).as_str().map(plain)
-}
-
-/// Fills in the values of variables that a recorded definition lacks, as one of an earlier renew
-/// does. An entry keeps the `content` that compose printed for it, and otherwise gets the value
-/// from `current_definition`, if that names the same variable. Returns true if any value was added.
-pub fn complete(definition: &mut Value, current_definition: &Value) -> bool {
-    let mut found = false;
-    for section in SECTIONS {
-        for (name, entry) in current_definition[*section].as_object().into_iter().flatten() {
-            let Some(value) = entry.get(VALUE) else { continue };
-            let old = definition.get_mut(*section).and_then(|all| all.get_mut(name));
-            let Some(old) = old.and_then(Value::as_object_mut) else { continue };
-            if old.get("environment") == entry.get("environment") && !old.contains_key(VALUE) {
-                let printed = old.remove("content");
-                old.insert(VALUE.to_owned(), printed.unwrap_or_else(|| value.clone()));
-                found = true;
-            }
-        }
-    }
-    found
-}
-
-/// Returns the two forms in which an earlier renew may have recorded a definition: without values,
-/// and with the `content` of configs that some versions of compose print.
-pub fn as_before(definition: &Value) -> [Value; 2] {
-    let mut without_values = definition.clone();
-    for entry in definitions_mut(&mut without_values) {
-        entry.remove(VALUE);
-    }
-    let mut printed = without_values.clone();
-    for (name, entry) in definition["configs"].as_object().into_iter().flatten() {
-        if let Some(value) = entry.get(VALUE) {
-            printed["configs"][name]["content"] = value.clone();
-        }
-    }
-    [without_values, printed]
 }
 
 /// Returns a model that compose can read, and the variables to pass with it.

@@ -8,10 +8,11 @@
 
 use serde_json::{Value, json};
 
+use super::upgrade::definitions::{as_earlier_renew, assume_present};
 use super::upgrade::entries;
 use super::{Stack, Stacks};
-use crate::model::spelling::{CREATE_HOST_PATH, binds, of_compose_2};
-use crate::model::{Model, hooks, referred, variables};
+use crate::model::spelling::{CREATE_HOST_PATH, binds, copy, of_compose_2};
+use crate::model::{Model, hooks, variables};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::sha256::sha256;
 use renew_clients::connections::Clients;
@@ -133,47 +134,6 @@ fn read_anew(
     }
     definition["service"] = service;
     Ok(())
-}
-
-/// Copies from the `declared` definition what an earlier renew did not record: the entries of the
-/// top-level `models` that the compose service uses, and the ids of the images that it mounts.
-fn assume_present(definition: &mut Value, declared: &Value) {
-    let (service, present) = (definition["service"].clone(), &declared["service"]);
-    for name in referred(&service["models"]) {
-        if let (None, Some(model)) = (
-            definition["models"].as_object().and_then(|all| all.get(&name)),
-            declared["models"].get(&name),
-        ) {
-            definition["models"][&name] = model.clone();
-        }
-    }
-    let key = ServiceRecord::MOUNTED_IMAGES;
-    for source in Model::new(&Value::Null).mounted_images(&service).into_keys() {
-        if let (None, Some(id)) = (service[key].get(source), present[key].get(source)) {
-            definition["service"][key][source] = id.clone();
-        }
-    }
-}
-
-/// The `declared` definition as an earlier renew would have recorded it: without what
-/// [`assume_present`] adds, and with the `image` that its hooks inherit.
-fn as_earlier_renew(declared: &Value, image: &str) -> Value {
-    let mut former = declared.clone();
-    // Copying from `Null` removes the key.
-    copy("models", &Value::Null, &mut former);
-    copy(ServiceRecord::MOUNTED_IMAGES, &Value::Null, &mut former["service"]);
-    for hook in hooks::pre_start_mut(&mut former["service"]) {
-        hook.entry("image").or_insert(json!(image));
-    }
-    former
-}
-
-/// Gives the object `destination` the value that `source` has for a key, or takes the key away.
-fn copy(key: &str, source: &Value, destination: &mut Value) {
-    if let Some(destination) = destination.as_object_mut() {
-        destination.remove(key);
-        destination.extend(source.get(key).map(|value| (key.to_owned(), value.clone())));
-    }
 }
 
 fn hash(definition: &Value) -> String {

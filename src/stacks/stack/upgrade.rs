@@ -4,6 +4,13 @@
 //! Those versions did not record executable bits, the targets of links, indirect mounts, or the
 //! variables behind configs and secrets. A run would take each gap for a change, so it first fills
 //! the gaps with the present values. An entry without gaps is marked `whole`.
+//!
+//! All knowledge of older records that needs git's definition is here, and a run calls only
+//! [`upgrade_record`]. `respell` asks `definitions` too, since an entry may be both of an earlier
+//! renew and of another compose.
+
+pub(super) mod definitions;
+mod spared;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,31 +18,56 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{Stack, Stacks};
-use crate::model::variables;
 use crate::resolve::export::PROGRAM;
 use crate::resolve::spec::inputs;
+use renew_base::problem::Problem;
 use renew_base::sys::disk::fs::Stamp;
 use renew_base::sys::sha256::sha256;
+use renew_clients::git::Git;
+use renew_core::config::Service;
 use renew_core::decide::plan::Desired;
 use renew_core::state::{Record, ServiceRecord};
 
 /// A compose service as this version of renew describes it.
 #[derive(Debug, Clone, Copy)]
-pub struct PresentService<'k> {
+struct PresentService<'k> {
     /// The definition.
-    pub definition: &'k Value,
+    definition: &'k Value,
     /// Content ids of the mounted files, by path.
-    pub files: &'k BTreeMap<String, String>,
+    files: &'k BTreeMap<String, String>,
     /// The root of the repository.
-    pub top: &'k Path,
+    top: &'k Path,
 }
 
 /// Completes the old entries of a record from the target. Does nothing if the target does not
 /// resolve, because the last resolved model may come from an earlier version too.
-pub fn upgrade_record(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
-    if stacks.resolve_error.is_some() {
-        return;
+///
+/// # Errors
+/// Fails if git cannot list the commit of the release.
+pub fn upgrade_record(
+    git: &Git<'_>,
+    service: &Service,
+    stacks: &Stacks,
+    desired: &Desired,
+    record: &mut Record,
+) -> Result<(), Problem> {
+    if stacks.resolve_error.is_none() {
+        spared::enter(git, service, stacks, desired, record)?;
+        complete_entries(record, stacks, desired, git.top());
     }
+    Ok(())
+}
+
+/// Fills the gaps in the entry of a kept release from the `present` entry of the same compose
+/// service, so that the two can be compared. Does nothing if that has gaps itself.
+pub fn upgrade_release_entry(entry: &mut ServiceRecord, present: &ServiceRecord, top: &Path) {
+    if present.whole {
+        let ServiceRecord { definition, files, .. } = present;
+        complete(entry, PresentService { definition, files, top });
+    }
+}
+
+fn complete_entries(record: &mut Record, stacks: &Stacks, desired: &Desired, top: &Path) {
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
         for (name, value) in stack.model().services() {
             let Some(declared) = declared.services.get(name) else { continue };
@@ -74,7 +106,7 @@ pub(super) fn entries<'r>(
 }
 
 /// Fills the gaps in an old entry from the present description of the same compose service.
-pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
+fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
     if entry.whole {
         return;
     }
@@ -83,11 +115,11 @@ pub fn complete(entry: &mut ServiceRecord, known: PresentService<'_>) {
     if entry.definition.is_null() {
         // The entry of a failed version keeps only the hash of its definition. Update the hash if
         // it is that of the present definition in one of its earlier forms.
-        let mut former = variables::as_before(known.definition).into_iter();
+        let mut former = definitions::without_variables(known.definition).into_iter();
         if former.any(|former| sha256(&former.to_string()) == entry.definition_sha256) {
             entry.definition_sha256.clone_from(&declared);
         }
-    } else if variables::complete(&mut entry.definition, known.definition) {
+    } else if definitions::add_variables(&mut entry.definition, known.definition) {
         entry.definition_sha256 = sha256(&entry.definition.to_string());
     }
     // An extra slash after the repository's root, as in `/srv/app//conf`, is no change either.

@@ -30,7 +30,7 @@ use renew_core::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
     RollbackOrder, ServiceRecord, Standing, keep_networks, releases,
 };
-use renew_stacks::stack::upgrade::{PresentService, complete};
+use renew_stacks::stack::upgrade::upgrade_release_entry;
 
 /// Replaces the current release in the record by the ordered one, in memory only. Does nothing
 /// without an open order.
@@ -233,11 +233,8 @@ fn restored_projects(
     for (project, old_project) in &mut restored {
         for (name, service) in &mut old_project.services {
             let now = current.get(project).and_then(|now| now.services.get(name));
-            // An entry that an older renew wrote may have gaps. They are filled from a complete
-            // (`whole`) present entry, so that the two can be compared.
-            if let Some(now) = now.filter(|now| now.whole) {
-                let ServiceRecord { definition, files, .. } = now;
-                complete(service, PresentService { definition, files, top });
+            if let Some(now) = now {
+                upgrade_release_entry(service, now, top);
             }
             if let Some(now) =
                 now.filter(|now| now.runs_as(service) && now.replicas == service.replicas)
