@@ -8,7 +8,7 @@ use semver::Version;
 use super::process::renew_job;
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::hide;
-use renew_base::sys::exec::helper::OURSELVES;
+use renew_base::sys::exec::helper::OWN_EXECUTABLE;
 use renew_base::sys::exec::{Exec, ExecError, Exit, Job};
 use renew_base::text::sanitize::one_line;
 use renew_core::config::{self, ConfigFile};
@@ -33,7 +33,7 @@ pub fn find_fault(
         return Err(Problem::setup(Cause::Config, message, "`renew validate` says what is wrong"));
     }
     // `validate` also fails for a missing compose file, whichever version is asked.
-    let is_new = ask(&validate(Path::new(OURSELVES)), exec)?.is_ok();
+    let is_new = ask(&validate(Path::new(OWN_EXECUTABLE)), exec)?.is_ok();
     Ok(is_new.then(|| format!("it rejects the configuration: {why}")))
 }
 

@@ -166,7 +166,7 @@ impl SystemExec {
         if let Some(path) = &job.record {
             ChildRecord::announce(path);
         }
-        let helper = self.helper.as_deref().unwrap_or(Path::new(helper::OURSELVES));
+        let helper = self.helper.as_deref().unwrap_or(Path::new(helper::OWN_EXECUTABLE));
         let child = spawn(job, helper).map_err(|cause| {
             if let Some(path) = &job.record {
                 ChildRecord::clear(path);

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use super::helper::{OURSELVES, close_inherited};
+use super::helper::{OWN_EXECUTABLE, close_inherited};
 use crate::sys::time::clock::Clock;
 
 /// The longest wait for the process to read its input.
@@ -33,7 +33,7 @@ impl Detached {
     pub fn start(args: &[&OsStr]) -> io::Result<Detached> {
         let (input, theirs) = UnixStream::pair()?;
         input.set_write_timeout(Some(WRITE_TIMEOUT))?;
-        let mut command = Command::new(OURSELVES);
+        let mut command = Command::new(OWN_EXECUTABLE);
         command.arg0("renew").args(args).process_group(0);
         command.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Detached { child: command.spawn()?, input })

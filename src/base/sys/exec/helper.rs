@@ -16,7 +16,7 @@ use crate::sys::process::identity::Identity;
 const FLAG: &str = "--helper-as-user";
 
 /// This very program, also after an upgrade has replaced its file (proc(5)).
-pub const OURSELVES: &str = "/proc/self/exe";
+pub const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// The arguments of the helper that come before those of `program`.
 pub(super) fn arguments(identity: Identity, program: &Path) -> [OsString; 4] {
