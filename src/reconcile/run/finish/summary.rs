@@ -142,11 +142,7 @@ pub fn finish(
         {
             succession::recall_predecessors(scope, record);
         }
-        report.remarks = Some(remarks(scope, plan));
-        report.condition = Some(observed_condition(&plan.observation));
-        let approval_id =
-            plan.observation.record.approvals.request.as_ref().map(|it| it.id.clone());
-        report.wait_report = Some(WaitReport { approval_id, ..WaitReport::default() });
+        enter_observed(scope, plan, report);
         warn_of_stacks(scope, plan, report);
         // The status shows these warnings. `begin` has already put the same into the notes.
         report.warnings.extend(settings::misspelt_names(scope, &plan.target.stacks));
@@ -241,10 +237,15 @@ pub fn mark_unbuilt(plan: &Plan, report: &mut ServiceReport) {
     report.unbuilt = plan::mark_unbuilt(&mut report.actions, desired, observed);
 }
 
-/// The condition of a service as far as an observation shows it.
-fn observed_condition(Observation { record, containers, .. }: &Observation) -> Condition {
+/// Fills in the parts of a report that only a run which has observed can have.
+fn enter_observed(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
+    let Observation { record, containers, .. } = &plan.observation;
     let has_unhealthy = containers.iter().any(|it| as_listed(record, it) == Health::Unhealthy);
-    Condition { has_unhealthy, has_stops: !record.stops().is_empty(), ..Condition::default() }
+    let has_stops = !record.stops().is_empty();
+    let approval_id = record.approvals.request.as_ref().map(|it| it.id.clone());
+    report.remarks = Some(remarks(scope, plan));
+    report.condition = Some(Condition { has_unhealthy, has_stops, ..Condition::default() });
+    report.wait_report = Some(WaitReport { approval_id, ..WaitReport::default() });
 }
 
 /// Collects the findings that lead to no action.
