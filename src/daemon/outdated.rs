@@ -30,7 +30,8 @@ pub fn follow(
     queries: &Arc<Queries>,
     check: CheckTags,
 ) {
-    let schedule = config.here().find_map(|it| it.host_settings.outdated_schedule.as_ref());
+    // A host without services has no tags to check.
+    let schedule = config.outdated_schedule.as_ref().filter(|_| config.here().next().is_some());
     supervisor.ensure(NAME, schedule.map(|it| format!("{it:?}")), || {
         let (queries, schedule) = (Arc::clone(queries), schedule.cloned());
         Box::new(move |ending: &StoppableWait, ready: &dyn Fn()| {

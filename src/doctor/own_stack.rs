@@ -13,7 +13,7 @@ use renew_stacks::stack::own;
 
 /// Warns of everything that keeps a helper from updating renew's container. Says nothing without the setting.
 pub(super) fn check(host: Host<'_>) -> Vec<Finding> {
-    if !host.config.here().any(|service| service.host_settings.updates_own_stack) {
+    if !host.config.self_update.own_stack || host.config.here().next().is_none() {
         return Vec::new();
     }
     let missing = match container::own() {

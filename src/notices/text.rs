@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use super::fit::{Piece, Role, cut};
 use super::markup::Markup;
 use renew_base::text::sanitize::{one_line, short_id};
-use renew_core::config::sections::notify::TITLE;
 use renew_core::events::{EventLevel, EventLine, EventName};
 use renew_core::state::history::{ContainerEvidence, HistoryEntry, ImageChange};
 use renew_core::state::snapshots::in_brief;
@@ -233,7 +232,7 @@ fn value_of(name: &str, line: &EventLine) -> Option<Vec<Piece>> {
     let value = match name {
         "detail" => return Some(message_pieces(&line.msg)),
         "remedy" => return Some(advice_pieces(&line.resolution)),
-        TITLE => title(line),
+        "title" => title(line),
         "host" => line.host.clone(),
         "service" => line.service.clone().unwrap_or_default(),
         "event" => event,

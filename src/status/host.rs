@@ -14,7 +14,7 @@ use renew_base::problem::Problem;
 use renew_core::answers::{CommitAnswer, Scope};
 use renew_core::state::SavedWorkEntry;
 use renew_core::state::history::ProblemSince;
-use renew_core::state::outdated::CountedReport;
+use renew_core::state::outdated::{CountedReport, TagReport};
 use renew_core::state::repository::head::Head;
 use renew_core::state::runs::last_run::LastRun;
 
@@ -35,6 +35,8 @@ pub struct HostStatus {
     pub pushed: Option<PushStatus>,
     /// The versions of renew beside its package, if self-update was ever used.
     pub self_update: Option<UpdateStatus>,
+    /// The last check for newer tags, if the configuration asks for such checks.
+    pub tag_report: Option<TagReport>,
     /// Failures to read the state.
     pub problems: Vec<Problem>,
     /// The status of the daemon, if one runs.
@@ -106,7 +108,7 @@ impl HostStatus {
 
     /// The last check for newer tags, as far as it is about these services.
     pub fn outdated(&self) -> Option<CountedReport> {
-        let mut report = self.services.first()?.tag_report.as_deref()?.clone();
+        let mut report = self.tag_report.clone().filter(|_| !self.services.is_empty())?;
         report.images.retain(|entry| self.services.iter().any(|it| it.name == entry.service));
         Some(report.counted())
     }

@@ -99,9 +99,8 @@ impl<'c> HostScan<'c> {
         }
         let state = state.under_former_names(&former.renamed);
         let head = Head::load(&state, &config.path).map(Arc::new);
-        let checks_tags = config.here().any(|it| it.host_settings.outdated_schedule.is_some());
-        let tag_report =
-            checks_tags.then(|| LastCheck::of(&state)).flatten().map(|it| Arc::new(it.report));
+        let last_check = config.outdated_schedule.as_ref().and_then(|_| LastCheck::of(&state));
+        self.status.tag_report = last_check.map(|it| it.report);
         for service in config.here() {
             let stored = self.readable(ServiceStatus::read(&state, service, head.clone(), now));
             let Some(mut stored) = stored else { continue };
@@ -109,7 +108,6 @@ impl<'c> HostScan<'c> {
                 let concern = Concern::of_health(&stored.name);
                 stored.unhealthy = open.iter().find(|it| it.concern == concern).cloned();
             }
-            stored.tag_report.clone_from(&tag_report);
             self.status.services.push(stored);
         }
         self.add(Kind::SharedTag, unmanaged::of_shared_tags(&self.status.services));

@@ -24,7 +24,6 @@ use renew_core::state::containers::left_running;
 use renew_core::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
-use renew_core::state::outdated::TagReport;
 use renew_core::state::record::approvals::ApprovalRequest;
 use renew_core::state::record::consent::ConsentRequest;
 use renew_core::state::repository::head::Head;
@@ -69,8 +68,6 @@ pub struct ServiceStatus {
     pub answers: ServiceAnswers,
     /// True if somebody has asked for it by name.
     pub(super) is_named: bool,
-    /// The host's last check for newer tags, for which `HostStatus` can gain no field.
-    pub(super) tag_report: Option<Arc<TagReport>>,
 }
 
 /// A service in the document.
@@ -221,7 +218,6 @@ impl ServiceStatus {
             unhealthy: None,
             removal: None,
             is_named: false,
-            tag_report: None,
             paused: pause::active(state, &name, now)?,
             schedule: service.schedule_text.clone(),
             is_outside_windows: window::opening(&windows, now, &Local) != Opening::Open,

@@ -11,6 +11,7 @@ use renew_base::sys::disk::path::normal;
 use renew_base::text::decode::utf8_text;
 use std::path::{Path, PathBuf};
 
+use crate::decide::timing::schedule::Schedule;
 use checks::cross_checks;
 use diagnostic::{Lines, Sink};
 use discover::Discovery;
@@ -118,6 +119,8 @@ pub struct Config {
     pub push: PushSettings,
     /// The updates of renew itself.
     pub self_update: SelfUpdate,
+    /// The times at which the daemon looks for newer tags; `None` for never.
+    pub outdated_schedule: Option<Schedule>,
     /// The warnings that are shown for no service: the lists at the top and in `defaults`.
     pub acknowledge: Vec<Cause>,
     /// The written services in the order of the file, those of other hosts included. After them
@@ -264,9 +267,7 @@ fn read_document(
         }
     };
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
-    let updates_own_stack = reader.flag_or_preset("self_update.own_stack");
-    let outdated = sections::schedule::read_schedule_at(&mut reader, "outdated.schedule");
-    let mut config = Config {
+    let config = Config {
         instance: host::read_instance(&mut reader, &absolute),
         heal_on_events: reader.flag_or_preset("heal_on_events"),
         run_on_start: reader.flag_or_preset("run_on_start"),
@@ -281,6 +282,7 @@ fn read_document(
         disk_floor_bytes: reader.size("disk_floor"),
         push: push::read(&mut reader),
         self_update: self_update::read(&mut reader),
+        outdated_schedule: sections::schedule::read_schedule_at(&mut reader, "outdated.schedule"),
         acknowledge: acknowledge::read_for_all(&mut reader),
         services: services?,
         discovery,
@@ -289,11 +291,6 @@ fn read_document(
         state_dir,
         state_place,
     };
-    let templates = config.discovery.entries.iter_mut().map(|entry| &mut entry.template);
-    for service in config.services.iter_mut().chain(templates) {
-        service.host_settings.updates_own_stack = updates_own_stack;
-        service.host_settings.outdated_schedule.clone_from(&outdated);
-    }
     sink.silence("", &config.acknowledge);
     Some(config)
 }

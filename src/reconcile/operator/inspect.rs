@@ -184,7 +184,7 @@ fn facts(cx: &Context<'_>, service: &Service) -> Result<ServiceFacts, Problem> {
         host_paths: all_asked_paths(stack.model()).map(PathBuf::from).collect(),
     });
     let exposures = exposures(cx, service, &stacks.list).iter().map(Exposure::warning).collect();
-    let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
+    let desired = read_desired(cx.config, &stacks, service, cx.git.top(), &Changes::Allowed);
     let (method, probe) = match service.takes_snapshots(Method::Stopped) {
         true => (Method::Stopped, Probe::Everywhere),
         false => (Method::Live, Probe::InDoubt),

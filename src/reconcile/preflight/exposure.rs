@@ -53,7 +53,7 @@ pub fn exposures(cx: &Context<'_>, service: &Service, stacks: &[Stack]) -> Vec<E
     let mut found: BTreeMap<(ServiceKey, String), Access> = BTreeMap::new();
     // renew's own compose service is exempt, and so is the rest of its stack if no run changes that.
     let own = own::key();
-    for stack in stacks.iter().filter(|stack| !own::is_observed(service, stack)) {
+    for stack in stacks.iter().filter(|stack| !own::is_observed(cx.config, service, stack)) {
         let model = stack.model();
         for (name, _) in model.services() {
             let key = ServiceKey::new(stack.project(), name);

@@ -127,7 +127,7 @@ impl SnapshotProspect {
         }
         // An inner run (a rollback, or healing during a build) takes no snapshot.
         // The mounts of renew's own stack are the data of all other stacks.
-        let is_own = own::has_helper(scope.service)
+        let is_own = own::has_helper(scope.cx.config, scope.service)
             && own::key().is_some_and(|key| record.service(&key).is_some());
         let is_possible = !scope.is_inner() && !is_own;
         // Of the unverified compose services, keep those whose image differs from the release. The

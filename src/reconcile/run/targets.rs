@@ -372,8 +372,13 @@ impl Target {
 
     /// Reduces `stacks` (git's or the fallback's) to the planner's input.
     fn desired_of(&self, scope: RunScope<'_>, stacks: &Stacks) -> Desired {
-        let mut desired =
-            read_desired(stacks, scope.service, scope.top(), &self.found_waits.changes());
+        let mut desired = read_desired(
+            scope.cx.config,
+            stacks,
+            scope.service,
+            scope.top(),
+            &self.found_waits.changes(),
+        );
         desired.directories = Arc::clone(&self.directories);
         desired
     }

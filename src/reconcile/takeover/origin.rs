@@ -200,7 +200,7 @@ impl Origin {
         let resolved = resolve_at(cx, service, &older, env, commit)?;
         let stack = Stack::with_hashed_inputs(older.spec, resolved);
         let stacks = Stacks::new(vec![stack.clone()], env.clone());
-        let desired = read_desired(&stacks, service, cx.git.top(), &Changes::Allowed);
+        let desired = read_desired(cx.config, &stacks, service, cx.git.top(), &Changes::Allowed);
         let declared = desired.stacks.into_iter().next().unwrap_or_default();
         Origin::new(cx, stack, declared, &commit.id, all_unrecorded)
     }

@@ -14,7 +14,7 @@ use super::{Stack, Stacks, own, policy};
 use crate::model::build::Supplier;
 use crate::model::inside;
 use renew_base::sys::disk::fs::real;
-use renew_core::config::Service;
+use renew_core::config::{Config, Service};
 use renew_core::decide::plan::{
     Blanks, Changes, Desired, DesiredService, DesiredStack, FilesAction, MountSource, Orphans,
     Policy,
@@ -24,6 +24,7 @@ use renew_core::decide::waves::reachable;
 /// Builds the desired state of a service. Follows symbolic links and checks file types on disk, so
 /// the result can change when another commit is checked out in the working tree at `top`.
 pub fn read_desired(
+    config: &Config,
     stacks: &Stacks,
     service: &Service,
     top: &Path,
@@ -41,7 +42,7 @@ pub fn read_desired(
         own_projects: stacks
             .list
             .iter()
-            .filter(|it| own::is_observed(service, it))
+            .filter(|it| own::is_observed(config, service, it))
             .map(|it| it.project().to_owned())
             .collect(),
         ..Desired::default()
@@ -50,7 +51,7 @@ pub fn read_desired(
     for stack in &stacks.list {
         // Without a helper, a change of the stack that renew runs in would end renew itself.
         let permission =
-            if own::is_observed(service, stack) { &Changes::Observed } else { permission };
+            if own::is_observed(config, service, stack) { &Changes::Observed } else { permission };
         let mut declared = declared_stack(stack, service, top, permission);
         declared.directory = real(&stack.folder(top)).to_string_lossy().into_owned();
         if stacks.resolve_error.is_some() {

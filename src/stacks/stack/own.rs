@@ -3,15 +3,13 @@
 //! otherwise renew only observes the stack. A warning then gives the `docker compose` command to run
 //! by hand, where such a command works.
 
-use std::path::Path;
-
 use super::{Stack, Stacks, declared};
 use crate::resolve::spec::scope_in_tree;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::container::{self, Lifetime, Namespace, OwnContainer};
 use renew_base::text::sanitize::shell_word;
 use renew_clients::docker::compose::Scope;
-use renew_core::config::Service;
+use renew_core::config::{Config, Service};
 use renew_core::decide::plan::ServiceKey;
 
 /// The compose service of renew's container, if compose has made that.
@@ -21,22 +19,22 @@ pub fn key() -> Option<ServiceKey> {
 
 /// Returns true if a helper may update renew's container as a part of this service. A helper that
 /// has begun goes on even if the setting is switched off.
-pub fn has_helper(service: &Service) -> bool {
+pub fn has_helper(config: &Config, service: &Service) -> bool {
     container::own().is_some_and(|own| {
-        (own.is_helper || service.host_settings.updates_own_stack)
+        (own.is_helper || config.self_update.own_stack)
             && obstacles_of_container(own).is_empty()
             && obstacle_of_service(service).is_none()
     })
 }
 
 /// Returns true for renew's own stack, if a helper updates that.
-fn is_updated(service: &Service, stack: &Stack) -> bool {
-    has_helper(service) && key().is_some_and(|own| own.project == stack.project())
+fn is_updated(config: &Config, service: &Service, stack: &Stack) -> bool {
+    has_helper(config, service) && key().is_some_and(|own| own.project == stack.project())
 }
 
 /// Returns true for renew's own stack, if no run may change that.
-pub fn is_observed(service: &Service, stack: &Stack) -> bool {
-    stack.runs_renew() && !is_updated(service, stack)
+pub fn is_observed(config: &Config, service: &Service, stack: &Stack) -> bool {
+    stack.runs_renew() && !is_updated(config, service, stack)
 }
 
 /// Lists what renew's container lacks for an update by a helper. The helper needs the namespaces to
@@ -97,13 +95,13 @@ fn obstacle(own: &OwnContainer, service: &Service, stack: &Stack) -> Option<Stri
 }
 
 /// Returns the warning if renew only observes one of the service's stacks.
-pub fn warning(service: &Service, stacks: &Stacks, repo_dir: &Path) -> Option<Problem> {
+pub fn warning(config: &Config, service: &Service, stacks: &Stacks) -> Option<Problem> {
     // The container that renew runs in, if it runs in one.
     let own = container::own()?;
-    let index = stacks.list.iter().position(|stack| is_observed(service, stack))?;
+    let index = stacks.list.iter().position(|stack| is_observed(config, service, stack))?;
     let mut message =
         format!("renew runs in this stack, as the container {}, and so only observes it", own.name);
-    if service.host_settings.updates_own_stack
+    if config.self_update.own_stack
         && let Some(obstacle) = obstacle(own, service, &stacks.list[index])
     {
         message += &format!("; self_update.own_stack has no effect, because {obstacle}");
@@ -120,7 +118,7 @@ pub fn warning(service: &Service, stacks: &Stacks, repo_dir: &Path) -> Option<Pr
     let resolution = files.map_or("change it with the tool that started it".to_owned(), |files| {
         let scope = Scope {
             project: own.project().map(str::to_owned),
-            ..scope_in_tree(service, files, repo_dir, service.env_file.clone())
+            ..scope_in_tree(service, files, &config.repo.dir, service.env_file.clone())
         };
         let options = Vec::from_iter(scope.args().into_iter().map(shell_word)).join(" ");
         // An image name without a slash is taken for a local build (`make image`), which no

@@ -13,12 +13,10 @@ use crate::config::value::{ValueError, path, plain};
 use renew_base::sys::disk::trust;
 use renew_base::sys::disk::trust::Owners;
 
-/// The names that a template may use in braces, besides `title`.
-pub const PLACEHOLDERS: [&str; 9] =
-    ["host", "service", "event", "result", "reason", "commit", "author", "detail", "remedy"];
-
-/// The placeholder for the title. The length of [`PLACEHOLDERS`] is a part of its exported type.
-pub const TITLE: &str = "title";
+/// The names that a template may use in braces.
+pub const PLACEHOLDERS: &[&str] = &[
+    "host", "service", "event", "result", "reason", "commit", "author", "detail", "remedy", "title",
+];
 
 /// The header in which PagerDuty's key may be given, so that it can come from a file.
 pub const ROUTING_KEY_HEADER: &str = "X-Routing-Key";
@@ -193,9 +191,8 @@ fn read_template(reader: &mut Reader) -> Option<String> {
     let mut names = template.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     let is_word =
         |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase());
-    let known = [&PLACEHOLDERS[..], &[TITLE][..]].concat();
-    if let Some(name) = names.find(|name| is_word(name) && !known.contains(name)) {
-        let hint = format!("the placeholders are {}", known.join(", "));
+    if let Some(name) = names.find(|name| is_word(name) && !PLACEHOLDERS.contains(name)) {
+        let hint = format!("the placeholders are {}", PLACEHOLDERS.join(", "));
         let problem = ValueError::new(format!("{{{name}}} is sent as it is written"), hint);
         reader.sink.warning(found.node.offset, found.path, problem);
     }

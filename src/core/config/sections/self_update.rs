@@ -38,6 +38,8 @@ pub struct SelfUpdate {
     pub splay: Duration,
     /// True if `renew push --include-self` may order an update.
     pub from_push: bool,
+    /// True if a helper may update the stack in which renew's container runs.
+    pub own_stack: bool,
     /// True if something starts the daemon again after an exit; `None` to ask systemd.
     pub supervised: Option<bool>,
 }
@@ -57,6 +59,7 @@ pub fn read(reader: &mut Reader) -> SelfUpdate {
         windows: reader.set("self_update.windows", window::parse).unwrap_or_default(),
         splay: reader.duration("self_update.splay"),
         from_push: reader.flag_or_preset("self_update.from_push"),
+        own_stack: reader.flag_or_preset("self_update.own_stack"),
         supervised: reader.flag("self_update.supervised"),
     };
     let installs = settings.from_push || settings.enabled && settings.mode == UpdateMode::Apply;

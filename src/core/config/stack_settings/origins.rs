@@ -9,7 +9,6 @@ use crate::config::fields::CommitMay;
 use crate::config::json::{self, Node, Value};
 use crate::config::read::Reader;
 use crate::config::unknown_keys::{Shape, is_foreign, join};
-use crate::decide::timing::schedule::Schedule;
 
 /// A place that may have a setting, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,16 +40,12 @@ pub struct HostSettings {
     /// The names under `per_service` in the service's own entry. Those of `defaults` and of a `discover`
     /// entry are for whichever stack has them.
     pub own_names: Vec<String>,
-    /// `self_update.own_stack`, for which `SelfUpdate` can gain no field. All services have the same value.
-    pub updates_own_stack: bool,
-    /// `outdated.schedule`, for which `Config` can gain no field. All services have the same value.
-    pub outdated_schedule: Option<Schedule>,
 }
 
 /// Shows what has an effect, without the spelling of the values.
 impl fmt::Debug for HostSettings {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let effective = (self.reads_stacks, self.written(None), self.updates_own_stack);
+        let effective = (self.reads_stacks, self.written(None));
         out.debug_tuple("HostSettings").field(&effective).finish()
     }
 }
@@ -84,13 +79,7 @@ impl HostSettings {
         }
         own_names.retain(|name| !is_foreign(name));
         let values = values.into_values().collect();
-        HostSettings {
-            reads_stacks,
-            values,
-            own_names,
-            updates_own_stack: false,
-            outdated_schedule: None,
-        }
+        HostSettings { reads_stacks, values, own_names }
     }
 
     /// The keys in which a written entry overrules the stack: for all of it, or for one compose service.

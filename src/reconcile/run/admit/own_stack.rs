@@ -25,7 +25,7 @@ use renew_stacks::stack::own;
 
 /// renew's own compose service, if it is a part of this service and a helper updates it.
 fn key_in(scope: RunScope<'_>, plan: &Plan) -> Option<ServiceKey> {
-    let key = own::key().filter(|_| own::has_helper(scope.service))?;
+    let key = own::key().filter(|_| own::has_helper(scope.cx.config, scope.service))?;
     let is_planned = plan.actions.iter().any(|action| action.belongs_to(&key));
     (is_planned || plan.observation.record.service(&key).is_some()).then_some(key)
 }

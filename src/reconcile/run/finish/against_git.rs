@@ -137,8 +137,11 @@ impl Ending<'_> {
         };
         let refused = actions.iter().filter(is_refused);
         let containers = observation.containers.iter();
-        let own_stack =
-            target.stacks.list.iter().find(|it| own::is_observed(self.scope.service, it));
+        let own_stack = target
+            .stacks
+            .list
+            .iter()
+            .find(|it| own::is_observed(self.scope.cx.config, self.scope.service, it));
         Compared {
             observed_own_project: own_stack.map(|stack| stack.project().to_owned()),
             refusals: refused.map(|action| (action.key(), headline(&action.detail))).collect(),

@@ -101,7 +101,9 @@ pub fn after_run(
     // Find out for each stack which compose files the working tree has, and what they declare.
     // Stacks that have left git, and an observed one of renew itself, keep no older files (`may_stay`).
     let mut in_tree = Vec::new();
-    for stack in target.stacks.list.iter().filter(|stack| stack_files::may_stay(target, stack)) {
+    for stack in
+        target.stacks.list.iter().filter(|stack| stack_files::may_stay(scope, target, stack))
+    {
         let name = stack_files::name_of(stack);
         let needs_check = stack_files::has_any_of(target, stack, &to_check);
         // Start from the files that the stack had before the target commit. The plan has them

@@ -213,7 +213,7 @@ pub fn warn_of_stacks(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceRepo
     let Plan { target, observation, .. } = plan;
     let encrypted =
         encrypted_files::warnings(scope, &target.stacks, &target.desired, &observation.containers);
-    let own_stack_warning = own::warning(scope.service, &target.stacks, &scope.cx.config.repo.dir);
+    let own_stack_warning = own::warning(scope.cx.config, scope.service, &target.stacks);
     // Find what containers will not get as the compose files intend, such as keys that compose
     // ignores.
     let misread = target.stacks.list.iter().flat_map(misreadings);

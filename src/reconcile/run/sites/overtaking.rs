@@ -97,7 +97,7 @@ pub fn ends_wait_for_containers(scope: RunScope<'_>, plan: &Plan, record: &Recor
 
 /// A rollback goes on to its end, and the change of renew's own stack ends with its helper.
 fn may_give_way(scope: RunScope<'_>) -> bool {
-    !scope.is_inner() && !own::has_helper(scope.service)
+    !scope.is_inner() && !own::has_helper(scope.cx.config, scope.service)
 }
 
 /// The fix for a wait that leads to no verdict: any newer commit.

@@ -18,6 +18,6 @@ pub fn resolve(scope: RunScope<'_>, other: &Service) -> Option<(Stacks, Desired)
     let cx = scope.cx;
     secrets::know(of_service(other));
     let stacks = Stacks::resolve(other, &cx.resolver, &cx.state, None, cx.clients).ok()?;
-    let desired = read_desired(&stacks, other, cx.git.top(), &Changes::Allowed);
+    let desired = read_desired(cx.config, &stacks, other, cx.git.top(), &Changes::Allowed);
     stacks.resolve_error.is_none().then_some((stacks, desired))
 }

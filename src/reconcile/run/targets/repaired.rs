@@ -9,7 +9,7 @@ use renew_stacks::stack::own;
 /// crash, and undoing it would leave the host without renew.
 pub fn own_compose_service(at: &Versions<'_>) -> Option<ServiceKey> {
     let Versions { scope, stacks, desired, observation: seen, .. } = at;
-    let key = own::key().filter(|_| own::has_helper(scope.service))?;
+    let key = own::key().filter(|_| own::has_helper(scope.cx.config, scope.service))?;
     let (recorded, declared) = seen.record.service(&key).zip(desired.service(&key))?;
     let is_replaced = |it: &ContainerFact| {
         !recorded.containers.contains(&it.id)

@@ -108,7 +108,13 @@ impl Versions<'_> {
     /// out.
     pub fn changes(&self, observed: &Observed) -> Vec<Action> {
         let service = self.scope.service;
-        let allowed = read_desired(self.stacks, service, self.scope.top(), &Changes::Allowed);
+        let allowed = read_desired(
+            self.scope.cx.config,
+            self.stacks,
+            service,
+            self.scope.top(),
+            &Changes::Allowed,
+        );
         let desired =
             Desired { stacks: allowed.stacks, changes: allowed.changes, ..self.desired.clone() };
         let memory = self.stacks.memory(&self.observation.record);

@@ -165,7 +165,7 @@ impl Choice<'_> {
         // `tracked` has the files of the repository that compose reads for the stack.
         let may_be_behind = self.unmoved.touches_any(&stack.resolved.tracked)
             || has_any_of(self.target, stack, &going_back);
-        may_stay(self.target, stack)
+        may_stay(self.scope, self.target, stack)
             && (has_any_of(self.target, stack, &self.waiting)
                 || may_be_behind && self.target.stacks.resolve_error.is_none())
     }
@@ -264,8 +264,9 @@ pub fn has_any_of(target: &Target, stack: &Stack, keys: &Keys) -> bool {
 
 /// Returns true if the files of a stack may ever stay back. They may not for a stack that has left
 /// git, nor for renew's own stack if a person updates that from the working tree.
-pub fn may_stay(target: &Target, stack: &Stack) -> bool {
-    !stack.resolved.services.is_empty() && !own::is_observed(&target.service, stack)
+pub fn may_stay(scope: RunScope<'_>, target: &Target, stack: &Stack) -> bool {
+    !stack.resolved.services.is_empty()
+        && !own::is_observed(scope.cx.config, &target.service, stack)
 }
 
 /// Describes the files that a stack had before the target: their commit, what they declare, and in
