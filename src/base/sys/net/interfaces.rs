@@ -130,7 +130,7 @@ fe8000000000000000fc00fffe000001 04 40 20 80     eth0
     fn own_addresses_are_recognised() {
         let mut blocks = ipv4_blocks(FIB_TRIE);
         blocks.extend(ipv6_blocks(IF_INET6));
-        let own = OwnAddresses { blocks: blocks };
+        let own = OwnAddresses { blocks };
         for (address, expected) in [
             ("127.0.0.1", true),
             ("127.0.0.2", false),
