@@ -132,7 +132,7 @@ impl Preflight<'_> {
     /// Adds the networks that occupy a needed subnet: their owner may be about to free it.
     fn missing_resources(&self, candidate: &Candidate<'_>) -> Result<Vec<String>, Problem> {
         let mut missing = parents::unavailable(self, candidate)?;
-        for name in candidate.model().external("networks", candidate.declared) {
+        for name in candidate.model().external_networks(candidate.declared) {
             if self.network(&name)?.is_none() {
                 missing.push(format!("network {name}"));
             }
@@ -140,7 +140,7 @@ impl Preflight<'_> {
         for name in networks::holders_of_subnets(self, candidate)? {
             missing.push(format!("network {name}"));
         }
-        for name in candidate.model().external("volumes", candidate.declared) {
+        for name in candidate.model().external_volumes(candidate.declared) {
             if !self.clients.engine()?.has_volume(&name)? {
                 missing.push(format!("volume {name}"));
             }

@@ -6,20 +6,25 @@
 //! that it refers to. A changed definition means that the container has to be recreated. In this
 //! module and below, "service" means a compose service.
 //!
+//! Other crates read a model through the [`views`], and change a copy of it with [`edit`].
+//!
 //! The methods of [`Model`] read no disk. Submodules that do say so in their first lines.
 
 pub mod build;
+pub mod build_file;
 pub mod complete;
-pub mod devices;
 pub mod dollars;
+pub mod edit;
 pub mod hooks;
 pub mod likeness;
+pub mod merge;
 pub mod overlap;
 pub mod privileges;
 pub mod providers;
 pub mod spelling;
 pub mod values;
 pub mod variables;
+pub mod views;
 
 mod narrow;
 pub mod network;
@@ -37,13 +42,15 @@ use renew_base::maps::IntoMap;
 use renew_base::sys::container;
 use renew_base::sys::disk::path::normal;
 use renew_base::sys::sha256::sha256;
+use renew_core::config::stack_settings::KEY;
 use renew_core::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
 use renew_core::decide::waves::{Condition, Dependencies};
 use renew_core::state::ServiceRecord;
 use variables::plain;
+use views::{FileView, MountKind, NetworkView, ServiceView, VolumeView};
 
-/// Docker's default time for a container to stop.
-pub const STOP_GRACE: Duration = Duration::from_secs(10);
+pub use views::STOP_GRACE;
+pub(crate) use views::referred;
 
 /// Keys of a service that are not part of its definition. The image is compared separately; the
 /// rest do not affect a container (docker/compose `pkg/compose/hash.go` omits them too).
@@ -74,22 +81,25 @@ impl<'m> Model<'m> {
     pub fn runs_renew(&self) -> bool {
         container::own().is_some_and(|own| {
             own.project() == Some(self.project())
-                || self.services().any(|(_, it)| it["container_name"] == *own.name)
+                || self.services().any(|(_, it)| it.container_name() == Some(&own.name))
         })
     }
 
     /// The active compose services.
-    pub fn services(&self) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
-        self.section("services")
+    pub fn services(&self) -> impl Iterator<Item = (&'m String, ServiceView<'m>)> + use<'m> {
+        self.section("services").map(|(name, keys)| (name, ServiceView::new(keys)))
     }
 
     /// The entries of a top-level section, by name.
-    pub fn section(self, name: &str) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
+    pub(crate) fn section(
+        self,
+        name: &str,
+    ) -> impl Iterator<Item = (&'m String, &'m Value)> + use<'m> {
         self.0[name].as_object().into_iter().flatten()
     }
 
     /// The engine's name of a top-level network (`networks`) or volume (`volumes`).
-    pub fn real_name(&self, section: &str, name: &str) -> String {
+    pub(crate) fn real_name(&self, section: &str, name: &str) -> String {
         let declared = self.0[section][name]["name"].as_str();
         let declared = declared.map(plain);
         declared.unwrap_or_else(|| format!("{}_{name}", self.project()))
@@ -108,13 +118,18 @@ impl<'m> Model<'m> {
 
     /// The engine's names of the networks that a service is in, external ones included.
     pub fn networks_of(&self, service: &str) -> Vec<String> {
-        let names = referred(&self.0["services"][service]["networks"]);
-        names.into_iter().map(|name| self.real_name("networks", &name)).collect()
+        let names = self.service(service).unwrap_or_default().network_keys();
+        names.into_iter().map(|name| self.network_name(&name)).collect()
     }
 
     /// One active compose service.
-    pub fn service(&self, name: &str) -> Option<&'m Value> {
-        self.0["services"].get(name)
+    pub fn service(&self, name: &str) -> Option<ServiceView<'m>> {
+        self.0["services"].get(name).map(ServiceView::new)
+    }
+
+    /// The settings that the stack gives renew, which `renew_core::config::stack_settings` reads.
+    pub fn settings(&self) -> &'m Value {
+        &self.0[KEY]
     }
 
     /// The names under the top-level `jobs`. Compose labels the container of a job like that of a service.
@@ -123,15 +138,8 @@ impl<'m> Model<'m> {
     }
 
     /// The top-level definition of a network, volume, config or secret.
-    pub fn top(&self, section: &str, name: &str) -> &'m Value {
+    pub(crate) fn top(&self, section: &str, name: &str) -> &'m Value {
         &self.0[section][name]
-    }
-
-    /// The engine's names of the external networks or volumes that a service uses.
-    pub fn external(&self, section: &str, service: &Value) -> Vec<String> {
-        let used = referred(&service[section]).into_iter();
-        let external = used.filter(|key| self.0[section][key]["external"] == true);
-        external.map(|key| self.real_name(section, &key)).collect()
     }
 
     /// SHA-256 of each top-level network and volume that is not external, by keys such as `network
@@ -146,6 +154,65 @@ impl<'m> Model<'m> {
             }
         }
         hashes
+    }
+
+    /// The top-level networks, by their keys.
+    pub fn networks(self) -> impl Iterator<Item = (&'m String, NetworkView<'m>)> {
+        self.section("networks").map(|(key, entry)| (key, NetworkView(entry)))
+    }
+
+    pub fn network(self, key: &str) -> NetworkView<'m> {
+        NetworkView(self.top("networks", key))
+    }
+
+    /// The engine's name of a top-level network.
+    pub fn network_name(self, key: &str) -> String {
+        self.real_name("networks", key)
+    }
+
+    /// The engine's names of the external networks that a compose service joins.
+    pub fn external_networks(self, service: ServiceView<'_>) -> Vec<String> {
+        let keys = service.network_keys().into_iter();
+        keys.filter(|key| self.network(key).is_external())
+            .map(|key| self.network_name(&key))
+            .collect()
+    }
+
+    /// The top-level volumes, by their keys.
+    pub fn volumes(self) -> impl Iterator<Item = (&'m String, VolumeView<'m>)> {
+        self.section("volumes").map(|(key, entry)| (key, VolumeView::new(entry)))
+    }
+
+    pub fn volume(self, key: &str) -> VolumeView<'m> {
+        VolumeView::new(self.top("volumes", key))
+    }
+
+    /// The engine's name of a top-level volume.
+    pub fn volume_name(self, key: &str) -> String {
+        self.real_name("volumes", key)
+    }
+
+    /// The engine's names of the external volumes that a compose service mounts.
+    pub fn external_volumes(self, service: ServiceView<'_>) -> Vec<String> {
+        let keys = service.volume_keys().into_iter();
+        keys.filter(|key| self.volume(key).is_external())
+            .map(|key| self.volume_name(&key))
+            .collect()
+    }
+
+    /// The top-level secrets.
+    pub fn secrets(self) -> impl Iterator<Item = FileView<'m>> {
+        self.section("secrets").map(|(_, entry)| FileView(entry))
+    }
+
+    /// The configs and then the secrets that a compose service gets.
+    pub fn files_of(self, service: ServiceView<'_>) -> Vec<FileView<'m>> {
+        let mut files = Vec::new();
+        for section in ["configs", "secrets"] {
+            let keys = referred(&service.0[section]);
+            files.extend(keys.iter().map(|key| FileView(self.top(section, key))));
+        }
+        files
     }
 
     /// The dependencies of each service. For `network_mode: service:vpn` and the like, compose adds
@@ -163,7 +230,7 @@ impl<'m> Model<'m> {
                 }
             }
             // A declared condition replaces an implied one.
-            for (other, options) in service["depends_on"].as_object().into_iter().flatten() {
+            for (other, options) in service.0["depends_on"].as_object().into_iter().flatten() {
                 let condition = match options["condition"].as_str() {
                     Some("service_healthy") => Condition::Healthy,
                     Some("service_completed_successfully") => Condition::Completed,
@@ -177,7 +244,7 @@ impl<'m> Model<'m> {
 
     /// The profiles of the active services.
     pub fn profiles(&self) -> Vec<String> {
-        let named = self.services().flat_map(|(_, service)| service["profiles"].as_array());
+        let named = self.services().flat_map(|(_, service)| service.0["profiles"].as_array());
         let named = named.flatten().filter_map(Value::as_str).map(str::to_owned);
         named.collect::<BTreeSet<String>>().into_iter().collect()
     }
@@ -185,7 +252,7 @@ impl<'m> Model<'m> {
     /// Finds the service of this stack that a container name belongs to.
     pub fn container_owner(&self, container: &str) -> Option<&'m String> {
         let (name, _) = self.services().find(|(name, service)| {
-            is_name_of(container, &ServiceKey::new(self.project(), name), container_name(service))
+            is_name_of(container, &ServiceKey::new(self.project(), name), service.container_name())
         })?;
         Some(name)
     }
@@ -195,7 +262,7 @@ impl<'m> Model<'m> {
     pub fn desired(
         &self,
         name: &str,
-        service: &Value,
+        service: ServiceView<'_>,
         policy: Policy,
         oids_by_path: &BTreeMap<String, String>,
         top: &Path,
@@ -204,7 +271,7 @@ impl<'m> Model<'m> {
         DesiredService {
             image: self.image(name, service),
             build: build::Section::of(service).is_some(),
-            replicas: self.replicas(service),
+            replicas: service.replicas(),
             definition: self.definition_hash(service),
             files: mounted
                 .into_iter()
@@ -212,27 +279,28 @@ impl<'m> Model<'m> {
                 .into_map(),
             env: None,
             mounts: self.mounts(service),
-            networks: referred(&service["networks"])
+            networks: service
+                .network_keys()
                 .into_iter()
                 .map(|name| format!("network {name}"))
                 .collect(),
             lifetime: self.lifetime(name, service),
             policy,
-            container_name: container_name(service).map(str::to_owned),
+            container_name: service.container_name().map(str::to_owned),
             ties: sharing::ties(service),
         }
     }
 
     /// The image reference of a service, or compose's own name for one that is built without any.
-    pub fn image(&self, name: &str, service: &Value) -> String {
-        let declared = service["image"].as_str().map(str::to_owned);
+    pub fn image(&self, name: &str, service: ServiceView<'_>) -> String {
+        let declared = service.image().map(str::to_owned);
         declared.unwrap_or_else(|| format!("{}-{name}", self.project()))
     }
 
     /// The references that compose needs to start a service, besides [`Model::image`]: the images
     /// of its `pre_start` hooks and of its mounts.
-    pub fn helper_images(&self, name: &str, service: &Value) -> BTreeSet<String> {
-        let of_hooks = hooks::pre_start(service).iter().filter_map(|hook| hook["image"].as_str());
+    pub fn helper_images(&self, name: &str, service: ServiceView<'_>) -> BTreeSet<String> {
+        let of_hooks = service.pre_start().iter().filter_map(|hook| hook["image"].as_str());
         let mounted = self.mounted_images(service).into_iter();
         // A source that differs from its image names a service, whose image is built and not
         // pulled.
@@ -243,26 +311,20 @@ impl<'m> Model<'m> {
 
     /// The references of the images that a service mounts, by their sources. A source may name a
     /// service, and then means the image that is built for it.
-    pub fn mounted_images<'s>(&self, service: &'s Value) -> BTreeMap<&'s str, String> {
+    pub fn mounted_images<'s>(&self, service: ServiceView<'s>) -> BTreeMap<&'s str, String> {
         let mut images = BTreeMap::new();
-        for mount in service["volumes"].as_array().into_iter().flatten() {
-            if let Some(source) = mount["source"].as_str().filter(|_| mount["type"] == "image") {
-                let built = self.service(source).filter(|it| build::Section::of(it).is_some());
+        for mount in service.mounts() {
+            if let Some(source) = mount.source().filter(|_| mount.kind() == MountKind::Image) {
+                let built = self.service(source).filter(|it| build::Section::of(*it).is_some());
                 images.insert(source, built.map_or(source.to_owned(), |it| self.image(source, it)));
             }
         }
         images
     }
 
-    /// The number of containers that a service declares.
-    pub fn replicas(&self, service: &Value) -> u32 {
-        let declared = service["deploy"]["replicas"].as_u64().or_else(|| service["scale"].as_u64());
-        declared.map_or(1, |count| u32::try_from(count).unwrap_or(u32::MAX))
-    }
-
     /// The definition of a service with everything it refers to, keys in order.
-    pub fn definition(&self, service: &Value) -> Value {
-        let mut own = service.as_object().cloned().unwrap_or_default();
+    pub fn definition(&self, service: ServiceView<'_>) -> Value {
+        let mut own = service.0.as_object().cloned().unwrap_or_default();
         // Of the `x-` keys only one of renew's counts, which has the ids of the mounted images.
         own.retain(|key, _| {
             !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-")
@@ -274,7 +336,7 @@ impl<'m> Model<'m> {
         let mut whole = Map::from_iter([("service".to_owned(), Value::Object(own))]);
         for section in SECTIONS {
             let mut refers = Map::new();
-            for name in referred(&service[section]) {
+            for name in referred(&service.0[section]) {
                 if let Some(definition) = self.0[section].get(&name) {
                     refers.insert(name, definition.clone());
                 }
@@ -286,16 +348,8 @@ impl<'m> Model<'m> {
         Value::Object(whole)
     }
 
-    /// Returns true if `up` may pull or build the image of a service although it is on this host.
-    pub fn fetches_at_start(&self, service: &Value) -> bool {
-        !matches!(
-            service["pull_policy"].as_str(),
-            None | Some("" | "never" | "missing" | "if_not_present")
-        )
-    }
-
     /// SHA-256 of [`Model::definition`].
-    pub fn definition_hash(&self, service: &Value) -> String {
+    pub fn definition_hash(&self, service: ServiceView<'_>) -> String {
         sha256(&self.definition(service).to_string())
     }
 
@@ -305,27 +359,29 @@ impl<'m> Model<'m> {
     }
 
     /// Paths inside the repository that one service mounts, or takes a config or secret from.
-    pub fn mounted(&self, service: &Value, top: &Path) -> BTreeSet<String> {
+    pub fn mounted(&self, service: ServiceView<'_>, top: &Path) -> BTreeSet<String> {
         self.host_sources(service).iter().filter_map(|path| inside(path, top)).collect()
     }
 
     /// Tells a one-shot, which does a job and exits, from a service that keeps running. One with a health
     /// check or ports is taken to keep running, although a written `restart: "no"` lets it end.
-    pub fn lifetime(&self, name: &str, service: &Value) -> Lifetime {
-        let disabled = service["healthcheck"]["disable"] == json!(true);
-        let has_check = service["healthcheck"].is_object() && !disabled;
-        let has_ports = service["ports"].as_array().is_some_and(|ports| !ports.is_empty());
+    pub fn lifetime(&self, name: &str, service: ServiceView<'_>) -> Lifetime {
+        let disabled = service.0["healthcheck"]["disable"] == json!(true);
+        let has_check = service.0["healthcheck"].is_object() && !disabled;
+
         match self.stated_lifetime(name, service) {
-            Some(Lifetime::Either) | None if !has_check && !has_ports => Lifetime::OneShot,
+            Some(Lifetime::Either) | None if !has_check && !service.has_ports() => {
+                Lifetime::OneShot
+            }
             stated => stated.unwrap_or(Lifetime::Lasting),
         }
     }
 
     /// The lifetime that the files state, by a restart policy or by another service that waits for
     /// the completion of this one.
-    pub fn stated_lifetime(&self, name: &str, service: &Value) -> Option<Lifetime> {
-        let policy = service["deploy"]["restart_policy"]["condition"].as_str();
-        match policy.or_else(|| service["restart"].as_str()) {
+    pub fn stated_lifetime(&self, name: &str, service: ServiceView<'_>) -> Option<Lifetime> {
+        let policy = service.0["deploy"]["restart_policy"]["condition"].as_str();
+        match policy.or_else(|| service.0["restart"].as_str()) {
             _ if self.is_awaited(name) => Some(Lifetime::OneShot),
             Some("no" | "none") => Some(Lifetime::Either),
             Some("always" | "unless-stopped" | "any") => Some(Lifetime::Lasting),
@@ -336,7 +392,7 @@ impl<'m> Model<'m> {
     /// Returns true if another service waits for the completion of this one.
     pub fn is_awaited(&self, name: &str) -> bool {
         self.services().any(|(_, other)| {
-            other["depends_on"][name]["condition"] == "service_completed_successfully"
+            other.0["depends_on"][name]["condition"] == "service_completed_successfully"
         })
     }
 
@@ -344,36 +400,8 @@ impl<'m> Model<'m> {
     /// default of 10 s.
     pub fn longest_stop(&self, names: &[&str]) -> Duration {
         let named = self.services().filter(|(name, _)| names.contains(&name.as_str()));
-        named.map(|(_, service)| stop_grace(service)).max().unwrap_or(STOP_GRACE)
+        named.map(|(_, service)| service.stop_grace()).max().unwrap_or(STOP_GRACE)
     }
-}
-
-/// The restart policy of a compose service: its name in the engine, and its limit of tries.
-pub fn restart_policy(service: &Value) -> (String, u64) {
-    let (deployed, short) = (&service["deploy"]["restart_policy"], service["restart"].as_str());
-    let short = short.unwrap_or_default();
-    // `deploy.restart_policy` wins over `restart`, which may be written `on-failure:3`.
-    let (name, tries) = match short.split_once(':') {
-        _ if deployed.is_object() => {
-            (deployed["condition"].as_str().unwrap_or_default(), deployed["max_attempts"].as_u64())
-        }
-        Some((name, tries)) => (name, tries.parse().ok()),
-        None => (short, None),
-    };
-    let name = match name {
-        "" | "none" => "no",
-        "any" => "always",
-        other => other,
-    };
-    (name.to_owned(), tries.unwrap_or(0))
-}
-
-/// The time that the containers of a compose service get to stop.
-pub fn stop_grace(service: &Value) -> Duration {
-    service["stop_grace_period"]
-        .as_str()
-        .and_then(|text| renew_core::config::value::duration::parse(text).ok())
-        .unwrap_or(STOP_GRACE)
 }
 
 /// Lists the keys that differ between two definitions. Never shows their values.
@@ -385,6 +413,11 @@ pub fn difference(before: &Value, after: &Value) -> String {
         0..=5 => shown,
         n => format!("{shown} and {} more", n - 5),
     }
+}
+
+/// Lists the keys that differ between two versions of a network.
+pub fn network_difference(before: NetworkView<'_>, after: NetworkView<'_>) -> String {
+    difference(before.0, after.0)
 }
 
 /// Collects the dotted paths at which two values differ, down to a depth of three keys.
@@ -405,21 +438,6 @@ fn differing(before: &Value, after: &Value, path: &mut Vec<String>, keys: &mut B
             keys.insert(shown.cloned().collect::<Vec<_>>().join("."));
         }
     }
-}
-
-/// The names that a service's section refers to: a map by name, or a list of `{source}`.
-pub fn referred(section: &Value) -> BTreeSet<String> {
-    match section {
-        Value::Object(by_name) => by_name.keys().cloned().collect(),
-        Value::Array(list) => {
-            list.iter().filter_map(|item| item["source"].as_str()).map(str::to_owned).collect()
-        }
-        _ => BTreeSet::new(),
-    }
-}
-
-fn container_name(service: &Value) -> Option<&str> {
-    service["container_name"].as_str()
 }
 
 /// The repository path of an absolute path, if it lies inside.

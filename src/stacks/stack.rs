@@ -31,10 +31,10 @@ mod stacks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::model::Model;
 use crate::model::build::Supplier;
-use crate::model::{Model, hooks};
 use crate::resolve::encrypted::encrypted_values;
 use crate::resolve::spec::{StackSpec, inputs};
 use renew_base::problem::{Cause, Problem};
@@ -44,6 +44,7 @@ use renew_clients::docker::engine::Container;
 use renew_core::decide::plan::{DesiredService, Lifetime, ServiceKey};
 use renew_core::state::{Resolved, ServiceRecord, UnsetVariable};
 
+use crate::model::views::ServiceView;
 use renew_base::sys::disk::fs::Stamp;
 use renew_base::sys::disk::fs::real;
 
@@ -127,7 +128,7 @@ impl Stack {
     /// compose does not read such a hook back as it has printed it.
     pub fn may_hash_otherwise(&self, container: &Container) -> bool {
         let service = self.model().service(&container.compose_service);
-        let has_hooks = service.is_some_and(|it| !hooks::pre_start(it).is_empty());
+        let has_hooks = service.is_some_and(|it| !it.pre_start().is_empty());
         self.is_other_compose_than(container) || has_hooks && !self.compose_is_before((5, 6))
     }
 
@@ -161,7 +162,7 @@ impl Stack {
     }
 
     /// Returns true if the stack lies at the root of the repository, and a compose service mounts that.
-    pub fn mounts_own_root(&self, service: &Value, top: &Path) -> bool {
+    pub fn mounts_own_root(&self, service: ServiceView<'_>, top: &Path) -> bool {
         let sources = self.model().host_sources(service);
         self.folder(top) == top && sources.iter().any(|it| real(Path::new(it)) == top)
     }
@@ -190,8 +191,8 @@ impl Stack {
 
     /// The platform for which compose pulls the image of a compose service. `None` means the
     /// platform of the host.
-    pub fn platform_of<'s>(&'s self, declared: &'s Value) -> Option<&'s str> {
-        let own = declared["platform"].as_str().filter(|platform| !platform.is_empty());
+    pub fn platform_of<'s>(&'s self, declared: ServiceView<'s>) -> Option<&'s str> {
+        let own = declared.platform().filter(|platform| !platform.is_empty());
         own.or(self.resolved.default_platform.as_deref())
     }
 
@@ -213,9 +214,8 @@ impl Stack {
     pub fn unresolved_references(&self) -> Vec<Problem> {
         let mut warnings = Vec::new();
         for (name, service) in self.model().services() {
-            let all = service["environment"].as_object().into_iter().flatten();
-            let found =
-                all.filter(|(key, value)| value.as_str().is_some_and(|it| is_reference(key, it)));
+            let all = service.variables();
+            let found = all.filter(|(key, value)| value.is_some_and(|it| is_reference(key, it)));
             let variables = Vec::from_iter(found.map(|(key, _)| key.as_str())).join(", ");
             if !variables.is_empty() {
                 warnings.push(Problem::setup(
@@ -234,16 +234,16 @@ impl Stack {
         let service = self.model().service(name)?;
         // `hides_label_files` means that the files have a `label_file` which the model lacks.
         // Compose 2.40 leaves this key out of the model, but not out of the hash.
-        if self.resolved.hides_label_files && service["labels"].is_object() {
+        if self.resolved.hides_label_files && service.0["labels"].is_object() {
             return Some("label_file");
         }
         // For these, `up` adds mounts or variables before it hashes.
-        ["use_api_socket", "models"].into_iter().find(|key| !service[key].is_null())
+        ["use_api_socket", "models"].into_iter().find(|key| !service.0[key].is_null())
     }
 }
 
 /// Finds the declaration of a compose service, and the stack that contains it.
-pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, &'s Value)> {
+pub fn declared<'s>(stacks: &'s [Stack], key: &ServiceKey) -> Option<(&'s Stack, ServiceView<'s>)> {
     let mut of_project = stacks.iter().filter(|stack| stack.project() == key.project);
     of_project.find_map(|stack| Some((stack, stack.model().service(&key.service)?)))
 }

@@ -5,6 +5,7 @@ mod crates;
 mod graph;
 mod impls;
 mod imports;
+mod typed_model;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -6,7 +6,7 @@
 //! and fails if the network cannot be recreated. A return to an earlier release needs no consent,
 //! and must not fail: a network that cannot be recreated then stays as it is.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::work::{Apply, StackWork};
 use crate::preflight::Preflight;
@@ -19,6 +19,7 @@ use renew_clients::docker::engine::NetworkInspected;
 use renew_core::decide::plan::{Action, Danger, Desired, DesiredStack, changed_topology};
 use renew_core::decide::waves::waves;
 use renew_core::state::Record;
+use renew_stacks::model::{Model, edit};
 use renew_stacks::stack::Stack;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -145,15 +146,13 @@ impl Apply<'_> {
 /// Fails if the engine does not answer.
 pub(super) fn declare_external(work: &StackWork<'_>, model: &mut Value) -> Result<(), Problem> {
     let Apply { clients, desired, observation, .. } = *work.apply;
-    let Some(networks) = model.get_mut("networks").and_then(Value::as_object_mut) else {
-        return Ok(());
-    };
+    let keys = Vec::from_iter(Model::new(model).networks().map(|(key, _)| key.clone()));
     for (_, engine_name) in find_changed(&desired.stacks[work.index], &observation.record) {
-        for (key, definition) in networks.iter_mut() {
-            if work.stack.model().real_name("networks", key) == *engine_name
+        for key in &keys {
+            if work.stack.model().network_name(key) == *engine_name
                 && clients.engine()?.network(engine_name)?.is_some()
             {
-                *definition = json!({ "name": engine_name.replace('$', "$$"), "external": true });
+                edit::make_network_external(model, key, engine_name);
             }
         }
     }

@@ -39,11 +39,10 @@ use renew_clients::docker::compose::{DependencyScales, Existing, Scope, Up};
 use renew_clients::docker::engine::State;
 use renew_clients::git;
 use renew_core::state::Resolved;
-use renew_core::state::ServiceRecord;
 use renew_stacks::model::complete::complete;
 use renew_stacks::model::storage::mounts::writable;
 use renew_stacks::model::storage::private_paths::refuse_private;
-use renew_stacks::model::{Model, variables};
+use renew_stacks::model::{Model, edit, variables};
 use renew_stacks::resolve::spec::{DEADLINE, env_files};
 use renew_stacks::stack::Stack;
 
@@ -62,9 +61,9 @@ pub(super) fn scope(work: &StackWork<'_>, names: &[&str]) -> Result<Scope, Probl
     changed_networks::declare_external(work, &mut model)?;
     for &name in names {
         if let Some(id) = id_unless_named(work, name)? {
-            model["services"][name]["image"] = id.into();
+            edit::set_image(&mut model, name, &id);
         }
-        pin_mounted_images(work.apply.clients, stack.model(), &mut model["services"][name])?;
+        pin_mounted_images(work.apply.clients, stack.model(), &mut model, name)?;
     }
     // The files in the working tree have none of the adjustments above.
     if model == stack.resolved.model
@@ -95,13 +94,14 @@ fn id_unless_named(work: &StackWork<'_>, name: &str) -> Result<Option<String>, P
 /// the names have moved to other images, as in a rollback.
 fn pin_mounted_images(
     clients: &Clients<'_>,
-    model: Model<'_>,
-    service: &mut Value,
+    in_git: Model<'_>,
+    model: &mut Value,
+    name: &str,
 ) -> Result<(), Problem> {
-    let planned = service.clone();
-    for (source, reference) in model.mounted_images(&planned) {
-        // `MOUNTED_IMAGES` is renew's own key in a definition, with the id of each mounted image.
-        let image = match planned[ServiceRecord::MOUNTED_IMAGES][source].as_str() {
+    let before = model.clone();
+    let planned = Model::new(&before).service(name).unwrap_or_default();
+    for (source, reference) in in_git.mounted_images(planned) {
+        let image = match planned.mounted_image_id(source) {
             Some(id)
                 if local_id(clients, &reference)?.is_none_or(|named| named.0 != id)
                     && is_here(clients, id)? =>
@@ -112,10 +112,7 @@ fn pin_mounted_images(
             // the mount gets the reference of the image instead.
             Some(_) | None => &reference,
         };
-        let mounts = service["volumes"].as_array_mut().into_iter().flatten();
-        for mount in mounts.filter(|it| it["type"] == "image" && it["source"] == source) {
-            mount["source"] = image.into();
-        }
+        edit::replace_mounted_image(model, name, source, image);
     }
     Ok(())
 }
@@ -125,23 +122,21 @@ fn pin_mounted_images(
 fn model_for(clients: &Clients<'_>, stack: &Stack, names: &[&str]) -> Result<Value, Problem> {
     let engine = clients.engine()?;
     let (model, narrow) = (stack.model(), stack.model().narrowed_to(names));
-    let left_out = |section: &str| -> Vec<&String> {
-        let all = stack.resolved.model[section].as_object().into_iter().flatten();
-        all.map(|(key, _)| key).filter(|key| narrow[section].get(key).is_none()).collect()
-    };
-    let networks = left_out("networks");
+    let kept = Model::new(&narrow);
+    let networks = model.networks().filter(|(key, _)| kept.networks().all(|(it, _)| it != *key));
+    let networks = Vec::from_iter(networks);
     let existing = if networks.is_empty() { Vec::new() } else { engine.networks()? };
-    for key in networks {
-        let name = model.real_name("networks", key);
-        let is_external = model.top("networks", key)["external"] == true;
+    for (key, declared) in networks {
+        let name = model.network_name(key);
+        let is_external = declared.is_external();
         let mut named =
             existing.iter().filter(|network| network.name == name || network.id == name);
         if !named.any(|network| is_external || is_own(network, key)) {
             return Ok(narrow);
         }
     }
-    for key in left_out("volumes") {
-        if !engine.has_volume(&model.real_name("volumes", key))? {
+    for (key, _) in model.volumes() {
+        if kept.volumes().all(|(it, _)| it != key) && !engine.has_volume(&model.volume_name(key))? {
             return Ok(narrow);
         }
     }
@@ -275,7 +270,7 @@ fn reads_as_planned(apply: &Apply<'_>, scope: &Scope, stack: &Stack, names: &[&s
         (Some(found), Some(wanted)) => {
             read.definition(found) == planned.definition(wanted)
                 && read.image(name, found) == planned.image(name, wanted)
-                && read.replicas(found) == planned.replicas(wanted)
+                && found.replicas() == wanted.replicas()
         }
         _ => false,
     });

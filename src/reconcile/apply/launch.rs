@@ -29,6 +29,7 @@ use renew_clients::wait::{Halt, Resumable};
 use renew_core::config::Service;
 use renew_core::decide::plan::{ContainerFact, Definition, ServiceKey};
 use renew_core::state::StateDir;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{hooks, variables};
 use renew_stacks::stack::{Stacks, declared};
 
@@ -143,7 +144,7 @@ impl Launcher<'_> {
         // `use_api_socket`, which a container needs before its first start.
         let launch = match before.state {
             State::Running => launch,
-            State::Created if version.definition["service"]["use_api_socket"] == true => Launch::Up,
+            State::Created if ServiceView::of(&version.definition).uses_api_socket() => Launch::Up,
             _ => Launch::Start,
         };
         Ok(self.start_by_compose(&before, version, launch, PreStart::Skips)?)
@@ -175,7 +176,7 @@ impl Launcher<'_> {
         let in_git =
             declared(&self.stacks.list, &key).map(|(stack, it)| stack.model().definition(it));
         let recorded = self.observation.record.service(&key).filter(|past| past.is_known());
-        let has_hooks = |definition: &Value| hooks::run_at_start(&definition["service"]);
+        let has_hooks = |definition: &Value| ServiceView::of(definition).has_start_hooks();
         // `Known` means that the container has the recorded definition. The other two were created
         // outside renew: `Declared` from what git declares now, and `Foreign` from something else.
         match (fact.definition, recorded) {

@@ -24,7 +24,7 @@ use renew_stacks::stack::Stack;
 pub(super) fn renamed(apply: &Apply<'_>, stack: &Stack) -> Result<Vec<NetworkInspected>, Problem> {
     let model = stack.model();
     let declared: BTreeSet<String> =
-        model.section("networks").map(|(key, _)| model.real_name("networks", key)).collect();
+        model.networks().map(|(key, _)| model.network_name(key)).collect();
     let own = apply.observation.containers.iter().filter(|it| it.project == stack.project());
     let mut joined = own.flat_map(|container| &container.networks);
     // An older compose leaves such networks alone. And none has been renamed if the containers are
@@ -36,9 +36,7 @@ pub(super) fn renamed(apply: &Apply<'_>, stack: &Stack) -> Result<Vec<NetworkIns
     networks.retain(|network| {
         belongs_to(network, stack.project())
             && !declared.contains(&network.name)
-            && model
-                .section("networks")
-                .any(|(key, it)| it["external"] != true && is_own(network, key))
+            && model.networks().any(|(key, it)| !it.is_external() && is_own(network, key))
     });
     Ok(networks)
 }

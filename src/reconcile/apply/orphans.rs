@@ -9,8 +9,6 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::work::StackWork;
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::{Container, ContainerId, Engine, EngineError, RestartPolicy};
@@ -18,7 +16,7 @@ use renew_core::decide::plan::Action;
 use renew_core::state::StateDir;
 use renew_core::state::containers::stopped_orphans;
 use renew_core::state::containers::stopped_orphans::Stage;
-use renew_stacks::model::restart_policy;
+use renew_stacks::model::views::ServiceView;
 
 /// Stops a container of a `project` for good, and keeps it.
 pub(super) fn stop(
@@ -80,9 +78,9 @@ pub(super) fn ready_to_start(work: &StackWork<'_>, action: &Action) -> Result<bo
 pub fn restore_policy(
     engine: &Engine,
     id: &ContainerId,
-    definition: &Value,
+    definition: ServiceView<'_>,
 ) -> Result<(), EngineError> {
-    let (name, tries) = restart_policy(definition);
+    let (name, tries) = definition.restart_policy();
     let has_none = engine.inspect(id)?.is_some_and(|it| it.restart_policy == RestartPolicy::No);
     if has_none && name != "no" { engine.set_restart_policy(id, &name, tries) } else { Ok(()) }
 }

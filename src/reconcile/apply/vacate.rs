@@ -16,8 +16,9 @@ use renew_clients::docker::temporary_name::{real_name, temporary_name};
 use renew_core::config::value::duration::show;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::state::Record;
+use renew_stacks::model::STOP_GRACE;
 use renew_stacks::model::storage::data::is_anonymous;
-use renew_stacks::model::{STOP_GRACE, stop_grace};
+use renew_stacks::model::views::ServiceView;
 
 /// The least time that an owner gets to stop if its own version does not change. Nobody has chosen
 /// its `stop_grace_period` with such a stop in mind.
@@ -100,5 +101,5 @@ fn stand_in_name(container: &Container) -> String {
 }
 
 fn grace(record: &Record, key: &ServiceKey) -> Duration {
-    record.service(key).map_or(STOP_GRACE, |past| stop_grace(&past.definition["service"]))
+    record.service(key).map_or(STOP_GRACE, |past| ServiceView::recorded(past).stop_grace())
 }

@@ -25,7 +25,8 @@ use renew_core::decide::plan::{Action, Desired, DesiredService, Sequence, Servic
 use renew_core::decide::waves::{Condition, Dependencies};
 use renew_core::state::StateDir;
 use renew_core::state::record::extra_network::ExtraNetwork;
-use renew_stacks::model::{STOP_GRACE, hooks, stop_grace};
+use renew_stacks::model::STOP_GRACE;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, Stacks};
 
 /// Carries out the plan of one service.
@@ -79,9 +80,12 @@ impl Apply<'_> {
         let stacks = self.stacks.list.iter().filter(|stack| stack.project() == key.project);
         let declared = stacks.filter_map(|stack| stack.model().service(&key.service));
         let record = &self.observation.record;
-        let recorded =
-            record.service(key).or(record.orphan(key)).map(|past| &past.definition["service"]);
-        declared.map(stop_grace).max().or(recorded.map(stop_grace)).unwrap_or(STOP_GRACE)
+        let recorded = record.service(key).or(record.orphan(key)).map(ServiceView::recorded);
+        declared
+            .map(ServiceView::stop_grace)
+            .max()
+            .or(recorded.map(ServiceView::stop_grace))
+            .unwrap_or(STOP_GRACE)
     }
 }
 
@@ -146,7 +150,7 @@ impl StackWork<'_> {
     /// creates their containers, and renew starts them.
     pub fn has_pre_start(&self, names: &[&str]) -> bool {
         let mut declared = names.iter().filter_map(|name| self.stack.model().service(name));
-        declared.any(|service| !hooks::pre_start(service).is_empty())
+        declared.any(|service| !service.pre_start().is_empty())
     }
 
     /// Returns the work that has to come before the start of these compose services, if there is any.

@@ -239,7 +239,7 @@ pub fn wanted(service: &str, stacks: &[Stack], containers: &[OwnedContainer<'_>]
     let mut transfers = Vec::new();
     for stack in stacks {
         let model = stack.model();
-        for (name, value) in model.services().filter(|(_, value)| model.replicas(value) > 0) {
+        for (name, value) in model.services().filter(|(_, value)| value.replicas() > 0) {
             let key = ServiceKey::new(stack.project(), name);
             let taker = Side { service: service.to_owned(), key: key.clone() };
             let own = containers.iter().map(|(_, container)| *container);

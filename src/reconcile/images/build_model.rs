@@ -8,19 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde_json::{Map, Value, json};
-
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets;
 use renew_clients::docker::compose::Scope;
 use renew_clients::docker::dockerfile::Dockerfile;
 use renew_clients::docker::own_container::require_sight;
 use renew_core::config::Service;
-use renew_stacks::model::build::{
-    BuildContext, CONTEXT, DOCKERFILE, INLINE, MORE_CONTEXTS, OWN_IGNORE, context_part,
-};
-use renew_stacks::model::dollars::escaped;
-use renew_stacks::model::{referred, variables};
+use renew_stacks::model::build::{BuildContext, CONTEXT, DOCKERFILE, OWN_IGNORE, context_part};
+use renew_stacks::model::variables;
 use renew_stacks::resolve::export::selection::FILE_BYTES_MAX;
 use renew_stacks::resolve::inputs::mounted::in_tree;
 use renew_stacks::resolve::recipe::in_commit;
@@ -30,6 +25,8 @@ use renew_stacks::stack::builds::Source;
 use renew_base::sys::container::Access;
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::fs::{real, text_or_empty};
+use renew_stacks::model::build_file::BuildFile;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::secrets::of_stack;
 
 /// The private name of each base image that renew has built, by its name in the recipe.
@@ -63,21 +60,23 @@ impl Workspace<'_> {
         // Dockerfile.
         let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
         let mut build = self.section()?;
-        let secrets = self.secrets(&mut paths)?;
+        let export = self.resolver.export()?;
+        // A secret that is in git is read from the copy too.
+        build.move_secrets(|file| {
+            let (path, _) = in_commit(self.resolver.git(), export, file.as_ref())?;
+            let place = self.in_root(&path);
+            paths.insert(path);
+            Some(place)
+        });
         clean_copy::write(self.resolver, &paths, &root_in(self.folder))?;
         // The secrets of the stack are registered, so that they are hidden in the output of the
         // build.
         secrets::know(of_stack(stack, self.resolver.git().top(), &root_in(self.folder)));
         self.copy_dockerfile(&mut build)?;
-        let mut service = json!({ "image": private, "build": build });
-        if let Some(platform) =
-            stack.model().service(&key.service).and_then(|it| it.get("platform"))
-        {
-            service["platform"] = platform.clone();
-        }
+
         // Compose puts the names of the project and the compose service into labels of the image.
         // Both are kept, so that the image is the one that a build by hand makes.
-        let model = json!({ "services": { &key.service: service }, "secrets": secrets });
+        let model = build.into_model(&key.service, private);
         let (text, variables) = variables::as_compose_file(&model);
         Ok(Scope {
             project: Some(key.project.clone()),
@@ -90,48 +89,46 @@ impl Workspace<'_> {
     }
 
     /// The `build:` section with the paths of this folder.
-    fn section(&self) -> Result<Value, Problem> {
+    fn section(&self) -> Result<BuildFile<'_>, Problem> {
         let Source { section, stack, .. } = self.source;
-        let mut build = section.0.as_object().cloned().unwrap_or_default();
-        // `tags` are public names, which the image gets later, together with its own name.
-        build.remove("tags");
+        let mut build = BuildFile::new(stack.model(), *section);
         // With `pull`, the builder would take a base image that is younger than `image_min_age`, or
         // look for the private name of a base image in a registry.
         let min_age =
             self.service.for_compose_service(&self.source.key.service).planner.image_min_age;
         if !min_age.is_zero() || !self.bases.is_empty() {
-            build.remove("pull");
+            build.drop_pull();
         }
-        let mut build = Value::Object(build);
+
         if let BuildContext::Folder(folder) = section.context() {
-            build[CONTEXT] = self.place(CONTEXT, &folder)?;
+            build.set_context(&self.place(CONTEXT, &folder)?);
         }
         if let Some(file) = section.dockerfile() {
-            build[DOCKERFILE] = self.place(DOCKERFILE, &file)?;
+            build.set_dockerfile(&self.place(DOCKERFILE, &file)?);
         }
         // Each of the `additional_contexts` that is an image or another compose service becomes a
         // `docker-image://` address. An image that renew has built goes by its private name there.
         for (name, context) in section.more_contexts() {
             let image = match context {
                 BuildContext::Folder(folder) => {
-                    build[MORE_CONTEXTS][name] = self.place(&context_part(name), &folder)?;
+                    build.set_more_context(name, &self.place(&context_part(name), &folder)?);
                     continue;
                 }
                 BuildContext::Image(image) => image,
                 BuildContext::Service(other) => {
-                    stack.model().image(&other, stack.model().top("services", &other))
+                    stack.model().image(&other, stack.model().service(&other).unwrap_or_default())
                 }
                 BuildContext::Remote(_) => continue,
             };
             let image = self.bases.get(&image).unwrap_or(&image);
-            build[MORE_CONTEXTS][name] = escaped(&format!("docker-image://{image}"));
+            build.set_more_context(name, &format!("docker-image://{image}"));
         }
         Ok(build)
     }
 
     /// The path that the builder gets for a `part` of the `build:` section, such as the context or
     /// the Dockerfile. A path outside the repository stays as it is.
-    fn place(&self, part: &str, declared: &Path) -> Result<Value, Problem> {
+    fn place(&self, part: &str, declared: &Path) -> Result<String, Problem> {
         let top = self.resolver.git().top();
         if let Some(path) = self.source.recipe.paths.get(part) {
             return Ok(self.in_root(path));
@@ -151,32 +148,15 @@ impl Workspace<'_> {
             }
             None => {
                 return require_sight(declared, Access::Read)
-                    .map(|()| escaped(&declared.to_string_lossy()));
+                    .map(|()| declared.to_string_lossy().into_owned());
             }
         };
         let mut resolution = format!("commit the sources, or correct build.{part}");
-        if self.source.stack.model().top("services", name)["image"].is_string() {
+        if self.source.stack.model().service(name).and_then(ServiceView::image).is_some() {
             resolution =
                 format!("if the image comes from a registry, remove `build:`; else {resolution}");
         }
         Err(Problem::setup(Cause::BuildFailed, message, resolution))
-    }
-
-    /// The secrets of the build. Those in git come from the commit, and are added to its `paths`.
-    fn secrets(&self, paths: &mut BTreeSet<String>) -> Result<Map<String, Value>, Problem> {
-        let (export, mut all) = (self.resolver.export()?, Map::new());
-        for name in referred(&self.source.section.0["secrets"]) {
-            let mut secret = self.source.stack.model().top("secrets", &name).clone();
-            let file = secret["file"].as_str().map(variables::plain);
-            if let Some((path, _)) =
-                file.and_then(|it| in_commit(self.resolver.git(), export, it.as_ref()))
-            {
-                secret["file"] = self.in_root(&path);
-                paths.insert(path);
-            }
-            all.insert(name, secret);
-        }
-        Ok(all)
     }
 
     /// Writes a Dockerfile outside the context, so that the context stays as it is, and points
@@ -185,7 +165,7 @@ impl Workspace<'_> {
     /// Two cases need that. The classic builder ignores an inline Dockerfile. And a base image that
     /// renew has just built must be named by its private name, because public names move only after
     /// all builds.
-    fn copy_dockerfile(&self, build: &mut Value) -> Result<(), Problem> {
+    fn copy_dockerfile(&self, build: &mut BuildFile<'_>) -> Result<(), Problem> {
         let (Source { section, recipe, .. }, root) = (self.source, root_in(self.folder));
         let read =
             |part| recipe.paths.get(part).map(|it| text_or_empty(&root.join(it), FILE_BYTES_MAX));
@@ -197,15 +177,15 @@ impl Workspace<'_> {
         };
         let Some(text) = text else { return Ok(()) };
         let text = Dockerfile::read(&text, &section.arguments()).with_bases(self.bases);
-        build[DOCKERFILE] = escaped(&self.write("Dockerfile", &text)?.to_string_lossy());
-        build.as_object_mut().map(|keys| keys.remove(INLINE));
+        build.set_dockerfile(&self.write("Dockerfile", &text)?.to_string_lossy());
+        build.drop_inline_dockerfile();
         // An ignore file that belongs to the Dockerfile has to lie beside it.
         read(OWN_IGNORE).map(|it| self.write("Dockerfile.dockerignore", &it)).transpose().map(drop)
     }
 
-    fn in_root(&self, path: &str) -> Value {
+    fn in_root(&self, path: &str) -> String {
         let place: PathBuf = root_in(self.folder).join(path).components().collect();
-        escaped(&place.to_string_lossy())
+        place.to_string_lossy().into_owned()
     }
 
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, Problem> {

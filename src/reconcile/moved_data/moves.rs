@@ -21,8 +21,7 @@ use renew_clients::git::objects::tracked;
 use renew_core::decide::plan::{Action, Desired, ServiceKey};
 use renew_core::state::{CopyStage, DataRecord, Record, ServiceRecord};
 use renew_stacks::model::storage::data::{Data, written_at};
-use renew_stacks::model::storage::mounts::set_source;
-use renew_stacks::model::{Model, inside};
+use renew_stacks::model::{edit, inside};
 
 /// Records the moves of data that a person has made in preparation for the `changes`. Call it
 /// before their containers exist, since those may fill the new places themselves.
@@ -197,11 +196,7 @@ pub fn left_behind(from: &Record, to: &Record) -> Vec<String> {
 
 /// Gives the mount at `target` another source. The containers that had the old one no longer count.
 fn redirect(service: &mut ServiceRecord, target: &str, to: &str) {
-    let mut whole = service.definition.clone();
-    set_source(&mut whole, "/service", target, to);
-    let model = Model::new(&whole);
-    service.definition = model.definition(&whole["service"]);
-    service.definition_sha256 = model.definition_hash(&whole["service"]);
+    edit::move_mount(service, target, to);
     service.binds_elsewhere.remove(target);
     service.mounted_otherwise.remove(target);
     service.containers.clear();

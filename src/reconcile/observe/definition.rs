@@ -16,7 +16,6 @@
 //! The `joins` of a container name the containers whose namespaces or volumes it shares.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -28,9 +27,9 @@ use renew_clients::docker::compose::{Scope, TempFile};
 use renew_clients::docker::engine::{Container, Shown};
 use renew_core::decide::plan::{Definition, Join, Shared};
 use renew_core::state::{Record, ServiceRecord};
-use renew_stacks::model::privileges::paths;
 use renew_stacks::model::storage::{given_files, opened};
-use renew_stacks::model::{likeness, variables};
+use renew_stacks::model::views::ServiceView;
+use renew_stacks::model::{edit, likeness, variables};
 use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// Compose computes a hash in tens of milliseconds.
@@ -156,7 +155,8 @@ fn compare(
     }
     // It has the settings of git, and the configs and secrets of the release. So it is the release,
     // provided that the release has the same settings as git.
-    let is_release = release.is_some_and(|it| it.definition["service"] == definition["service"]);
+    let is_release =
+        release.is_some_and(|it| ServiceView::recorded(it) == ServiceView::of(&definition));
     Ok(if is_release { Definition::Known } else { Definition::Foreign })
 }
 
@@ -168,7 +168,7 @@ fn has_declared_hash(
 ) -> Result<bool, Problem> {
     let name = &container.compose_service;
     let (mut model, _) = variables::for_compose(&stack.resolved.model);
-    join(&mut model, name, joins);
+    edit::join(&mut model, name, joins);
     let hashes = hashes_of(cx, stack, model)?;
     Ok(hashes.iter().any(|all| all.get(name) == container.config_hash.as_ref()))
 }
@@ -179,7 +179,7 @@ fn has_declared_hash(
 fn by_likeness(
     cx: &Context<'_>,
     stack: &Stack,
-    service: &Value,
+    service: ServiceView<'_>,
     release: Option<&ServiceRecord>,
     container: &Container,
 ) -> Result<Definition, Problem> {
@@ -225,29 +225,9 @@ pub fn hashes_of(
         };
         cx.clients.compose()?.hashes(&scope, HASH_DEADLINE)
     };
-    for (_, service) in model["services"].as_object_mut().into_iter().flatten() {
-        // Compose 5 opens these files, which the working tree may not have yet.
-        if paths(&service["label_file"]).iter().any(|file| !Path::new(file).exists()) {
-            service.as_object_mut().map(|own| own.remove("label_file"));
-        }
-    }
+    // Compose 5 opens these files, which the working tree may not have yet.
+    edit::drop_missing_label_files(&mut model);
     let whole = hashes(&model)?;
-    let services = model["services"].as_object_mut().into_iter().flatten();
-    for (_, service) in services {
-        service.as_object_mut().map(|own| own.remove("depends_on"));
-    }
+    edit::drop_dependencies(&mut model);
     Ok([whole, hashes(&model)?])
-}
-
-/// Names in a model the containers whose namespaces a compose service has joined, by replacing
-/// `service:NAME` with `container:ID`. Compose does the same before it hashes.
-pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
-    let Some(service) = model["services"].get_mut(service) else { return };
-    for join in joins {
-        let mode = join.shared.mode_key().and_then(|key| service.get_mut(key));
-        let Some(mode) = mode else { continue };
-        if mode.as_str().is_some_and(|mode| mode.starts_with("service:")) {
-            *mode = format!("container:{}", join.with).into();
-        }
-    }
 }

@@ -107,7 +107,7 @@ impl Fate {
         }
         // A `network_mode` that does not ask for the network in which the old container was created
         // is a change of mode.
-        let has_mode = service["network_mode"].is_string();
+        let has_mode = service.network_mode().is_some();
         (has_mode && !networks.contains(&extra.beside)).then_some(Fate::OtherMode)
     }
 

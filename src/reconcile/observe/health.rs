@@ -12,8 +12,6 @@ pub mod waived_checks;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::stops::Stops;
 use examination::{Depth, as_listed, examine};
 use renew_base::maps::IntoMap;
@@ -26,6 +24,8 @@ use renew_core::config::Config;
 use renew_core::decide::answers::Health;
 use renew_core::decide::plan::{Desired, ServiceKey};
 use renew_core::state::{Record, StateDir};
+use renew_stacks::model::Model;
+use renew_stacks::model::views::VolumeView;
 use waived_checks::waiver_of;
 
 /// Polls the services of this host. One whose record cannot be read is left out.
@@ -175,19 +175,19 @@ pub(super) fn to_recreate(
 }
 
 /// The volumes of a release that are not external, by their names in the engine.
-fn own_volumes(record: &Record) -> BTreeMap<&str, &Value> {
-    let all = record.services().filter_map(|(_, past)| past.definition["volumes"].as_object());
-    let own = all.flatten().map(|(_, volume)| volume).filter(|volume| volume["external"] != true);
-    own.filter_map(|volume| Some((volume["name"].as_str()?, volume))).into_map()
+fn own_volumes(record: &Record) -> BTreeMap<&str, VolumeView<'_>> {
+    let all = record.services().flat_map(|(_, past)| Model::new(&past.definition).volumes());
+    let own = all.map(|(_, volume)| volume).filter(|volume| !volume.is_external());
+    own.filter_map(|volume| Some((volume.name()?, volume))).into_map()
 }
 
 /// Names the keys in which a volume was `made` otherwise than it is `declared`. The values are left
 /// out, since they may be passwords.
-fn differences(declared: &Value, made: &BTreeMap<String, String>) -> Vec<String> {
-    let driver = declared["driver"].as_str().unwrap_or("local");
+fn differences(declared: VolumeView<'_>, made: &BTreeMap<String, String>) -> Vec<String> {
+    let driver = declared.driver().unwrap_or("local");
     let mut wanted = [("driver".to_owned(), driver)].into_map();
-    for (key, value) in declared["driver_opts"].as_object().into_iter().flatten() {
-        wanted.insert(format!("driver_opts.{key}"), value.as_str().unwrap_or_default());
+    for (key, value) in declared.driver_options() {
+        wanted.insert(format!("driver_opts.{key}"), value.unwrap_or_default());
     }
     // The engine names a plugin with its tag, and the model escapes a dollar sign.
     let plain = |value: &str| value.trim_end_matches(":latest").replace('$', "");
@@ -212,7 +212,10 @@ mod tests {
         ] {
             let pairs = made.split(' ').filter_map(|pair| pair.split_once('='));
             let made = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-            assert_eq!(super::differences(declared, &made).join(" "), expected);
+            assert_eq!(
+                super::differences(super::VolumeView::new(declared), &made).join(" "),
+                expected
+            );
         }
     }
 }

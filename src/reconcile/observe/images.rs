@@ -138,7 +138,9 @@ impl ImageScan<'_> {
 fn age_of_sources(stacks: &Stacks, image: &str, now: DateTime<Utc>) -> Duration {
     let has_sources = |stack: &&Stack| {
         let mut pulled = stack.suppliers.iter().filter(|(_, it)| **it == Supplier::Registry);
-        pulled.any(|(name, _)| stack.model().service(name).is_some_and(|it| it["image"] == image))
+        pulled.any(|(name, _)| {
+            stack.model().service(name).is_some_and(|it| it.image() == Some(image))
+        })
     };
     let resolved_at = stacks.list.iter().filter(has_sources).map(|it| it.resolved.made_at).max();
     resolved_at.map_or(Duration::MAX, |at| (now - at).to_std().unwrap_or_default())

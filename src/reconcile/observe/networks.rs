@@ -13,14 +13,15 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, Network, State};
 use renew_core::decide::plan::{Definition, Join};
 use renew_core::state::Record;
+use renew_stacks::model::Model;
 use renew_stacks::model::variables::plain;
-use renew_stacks::model::{Model, referred};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stacks, declared};
 
 /// The engine's names of the networks that a [`Model::definition`] asks for.
 pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
-    let service = &definition["service"];
-    match service["network_mode"].as_str() {
+    let service = ServiceView::of(definition);
+    match service.network_mode() {
         Some("none" | "host") => return BTreeSet::new(),
         // The engine's default network.
         Some("bridge" | "default") => return ["bridge".to_owned()].into(),
@@ -29,8 +30,8 @@ pub fn asked_for(definition: &Value, project: &str) -> BTreeSet<String> {
         None => {}
     }
     let mut names = BTreeSet::new();
-    for key in referred(&service["networks"]) {
-        let named = Model::new(definition).top("networks", &key)["name"].as_str();
+    for key in service.network_keys() {
+        let named = Model::new(definition).network(&key).name();
         names.insert(named.map_or_else(|| format!("{project}_{key}"), plain));
     }
     names

@@ -14,11 +14,11 @@
 //!   operator has accepted the old volume with `renew accept`.
 
 use renew_base::problem::Problem;
-use renew_base::sys::sha256::sha256;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
 use renew_core::state::Record;
+use renew_stacks::model::Model;
 
 /// Takes both steps. The second removes the hash of a redefined network or volume that no longer
 /// exists (compose will create it as declared), and of a volume whose old definition an operator
@@ -68,16 +68,16 @@ pub fn forget(
 /// hash of the release's `data`.
 pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     let Some(project) = record.projects.get_mut(&stack.project) else { return };
-    let released =
-        project.services.values().filter_map(|past| past.definition["volumes"].as_object());
-    let released = released.flatten().filter(|(_, volume)| volume["external"] != true);
+    let all = project.services.values().flat_map(|past| Model::new(&past.definition).volumes());
+    let released = Vec::from_iter(all.filter(|(_, volume)| !volume.is_external()));
     for (hash_key, engine_name) in &stack.real_names {
         let Some(declared_key) = hash_key.strip_prefix("volume ") else { continue };
         // Find the release's volume of this name. Of several, prefer the one with the same key.
-        let namesakes = released.clone().filter(|(_, volume)| volume["name"] == **engine_name);
+        let namesakes =
+            released.iter().copied().filter(|(_, volume)| volume.name() == Some(engine_name));
         let Some((old_key, volume)) = namesakes.max_by_key(|(old_key, _)| *old_key == declared_key)
         else {
-            if released.clone().any(|(old_key, _)| old_key == declared_key) {
+            if released.iter().copied().any(|(old_key, _)| old_key == declared_key) {
                 // The key names another volume than before. That is a case for the check of the
                 // mounts, which refuses to leave data behind.
                 project.topology.remove(hash_key);
@@ -86,7 +86,7 @@ pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
         };
         // Enter the release's hash if the key has changed. Do so too if git declares the volume
         // exactly as the release does, whatever was refused in between.
-        let hash = sha256(&volume.to_string());
+        let hash = volume.sha256();
         if old_key != declared_key || stack.topology.get(hash_key) == Some(&hash) {
             project.topology.insert(hash_key.clone(), hash);
         }

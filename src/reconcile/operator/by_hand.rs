@@ -241,7 +241,7 @@ impl ByHand {
 fn fetches(state: &StateDir, service: &Service) -> bool {
     (0..STACKS_MAX).map_while(|index| state.cached(service.name.as_str(), index)).any(|last| {
         let model = Model::new(&last.model);
-        model.services().any(|(_, declared)| model.fetches_at_start(declared))
+        model.services().any(|(_, declared)| declared.fetches_at_start())
     })
 }
 

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::observe::images::local_image::{fixed_name, local_id};
 use renew_base::problem::Problem;
@@ -18,24 +18,10 @@ use renew_clients::connections::Clients;
 use renew_core::config::{Mode, Service};
 use renew_core::decide::plan::ServiceKey;
 use renew_core::state::{Record, ServiceRecord};
-use renew_stacks::model::Model;
+use renew_stacks::model::merge::merge;
+use renew_stacks::model::views::ServiceView;
+use renew_stacks::model::{Model, edit};
 use renew_stacks::stack::recorded::overlay;
-
-/// The lists of a compose service whose order means nothing.
-const SETS: [&str; 12] = [
-    "cap_add",
-    "cap_drop",
-    "configs",
-    "devices",
-    "expose",
-    "extra_hosts",
-    "group_add",
-    "ports",
-    "secrets",
-    "security_opt",
-    "tmpfs",
-    "volumes",
-];
 
 /// The release of a service, with what is needed to keep a person's compose command on it.
 pub struct HeldBack<'r> {
@@ -105,7 +91,7 @@ impl<'r> HeldBack<'r> {
             let typed = ServiceRecord {
                 image: typed_model.image(name, service),
                 definition: typed_model.definition(service),
-                replicas: typed_model.replicas(service),
+                replicas: service.replicas(),
                 ..ServiceRecord::default()
             };
             // Take out the pending change. Then pin the image to that of the release, unless a
@@ -126,18 +112,18 @@ impl<'r> HeldBack<'r> {
             let is_released = merged == typed && self.record.service(&key).is_some();
             let helper_replacements =
                 if is_released { &moved_tag_replacements } else { &replacements };
-            replace_helper_images(&mut merged.definition["service"], helper_replacements);
+            edit::replace_helper_images(&mut merged.definition, helper_replacements);
             // A `pull_policy` such as `always` would replace the pinned image, so it is overridden.
-            let would_fetch = image.is_some() && typed_model.fetches_at_start(service);
+            let would_fetch = image.is_some() && service.fetches_at_start();
             if merged != typed || would_fetch {
                 overlay(model, name, &merged, &merged.image);
                 // Compose pulls whatever the scale, and no registry has an image that was built
                 // here.
-                let may_pull = merged.replicas > 0
-                    && service["build"].is_null()
-                    && service["pull_policy"] != "never";
-                model["services"][name]["pull_policy"] =
-                    json!(if may_pull { "missing" } else { "never" });
+                if merged.replicas > 0 && !service.has_build() && !service.is_never_pulled() {
+                    edit::pull_if_missing(model, name);
+                } else {
+                    edit::never_pull(model, name);
+                }
             }
             if merged != typed || would_fetch && self.record.pending.of(&key).is_some() {
                 changed.insert(name.clone());
@@ -204,10 +190,9 @@ impl<'r> HeldBack<'r> {
                 continue;
             };
             // Compose refuses two with one container name, as after a rename.
-            let container = &past.definition["service"]["container_name"];
+            let container = ServiceView::recorded(past).container_name();
             let is_there = Model::new(model).services().any(|(name, other)| {
-                *name == key.service
-                    || container.is_string() && other["container_name"] == *container
+                *name == key.service || container.is_some() && other.container_name() == container
             });
             if !is_there {
                 overlay(model, &key.service, past, self.images.get(key).unwrap_or(&past.image));
@@ -256,20 +241,6 @@ fn newer_version(
     Ok((!has_failed && record.hold.is_none()).then_some(version))
 }
 
-/// Replaces the images of the hooks and mounts of a compose service.
-fn replace_helper_images(service: &mut Value, replacements: &BTreeMap<String, String>) {
-    for (list, key) in [("pre_start", "image"), ("volumes", "source")] {
-        for entry in service.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
-            let names_image = key == "image" || entry["type"] == "image";
-            if names_image
-                && let Some(name) = entry[key].as_str().and_then(|it| replacements.get(it))
-            {
-                entry[key] = json!(name);
-            }
-        }
-    }
-}
-
 /// A name for the image of a release: its reference, unless that has moved.
 fn name_of_image(
     clients: &Clients<'_>,
@@ -280,83 +251,4 @@ fn name_of_image(
         return Ok(past.image.clone());
     }
     fixed_name(clients, &record.images, past)
-}
-
-/// A three-way merge: returns `released` with the edits by which `typed` differs from `waiting`.
-fn merge(typed: &Value, waiting: &Value, released: &Value) -> Value {
-    if typed == waiting {
-        return released.clone();
-    }
-    match typed {
-        Value::Object(own) => {
-            let mut merged = released.as_object().cloned().unwrap_or_default();
-            merged.extend(own.clone());
-            merged.retain(|key, value| {
-                let merge_value = if SETS.contains(&key.as_str()) { merge_set } else { merge };
-                *value = merge_value(&typed[key], &waiting[key], &released[key]);
-                // A key that a person has edited exists if it was typed. Any other exists if it was
-                // released.
-                let is_edited = own.get(key) != waiting.get(key);
-                if is_edited { own.contains_key(key) } else { released.get(key).is_some() }
-            });
-            Value::Object(merged)
-        }
-        // A list such as `command` is one value.
-        _ => typed.clone(),
-    }
-}
-
-/// Like `merge`, for a list whose order means nothing: returns the items of `released`, with those
-/// added or removed that a person has added or removed.
-fn merge_set(typed: &Value, waiting: &Value, released: &Value) -> Value {
-    if typed == waiting || !typed.is_array() {
-        return merge(typed, waiting, released);
-    }
-    let [typed, waiting, mut merged] =
-        [typed, waiting, released].map(|list| list.as_array().cloned().unwrap_or_default());
-    merged.retain(|item| typed.contains(item) || !waiting.contains(item));
-    for added in typed.into_iter().filter(|item| !waiting.contains(item)) {
-        // An added mount replaces the one at the same path in the container.
-        let is_mount = added["target"].is_string();
-        merged.retain(|item| *item != added && !(is_mount && item["target"] == added["target"]));
-        merged.push(added);
-    }
-    Value::Array(merged)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::merge;
-
-    #[test]
-    fn a_hotfix_stays_and_what_waits_goes() {
-        let released =
-            json!({ "env": { "A": 1, "OLD": 1, "B": 1 }, "networks": { "default": null } });
-        let waiting =
-            json!({ "env": { "A": 2, "NEW": 1, "B": 1 }, "networks": { "default": null } });
-        assert_eq!(merge(&waiting, &waiting, &released), released);
-        let typed = json!({ "env": { "A": 2, "NEW": 1, "FIX": 1 }, "networks": { "default": null, "x": null } });
-        let expected =
-            json!({ "env": { "A": 1, "OLD": 1, "FIX": 1 }, "networks": typed["networks"] });
-        assert_eq!(merge(&typed, &waiting, &released), expected);
-    }
-
-    #[test]
-    fn a_further_mount_does_not_bring_the_waiting_ones_along() {
-        let mounts = |all: &str| {
-            let pairs = all.split(' ').filter_map(|mount| mount.split_once(':'));
-            let list = pairs.map(|(source, target)| json!({ "source": source, "target": target }));
-            json!({ "volumes": Vec::from_iter(list) })
-        };
-        let (released, waiting) = (mounts("db:/17 log:/log"), mounts("db:/18 log:/log"));
-        for (typed, expected) in [
-            ("db:/18 log:/log fix:/fix", "db:/17 log:/log fix:/fix"),
-            ("db:/18", "db:/17"),
-            ("db:/18 log:/log other:/17", "log:/log other:/17"),
-        ] {
-            assert_eq!(merge(&mounts(typed), &waiting, &released), mounts(expected), "{typed}");
-        }
-    }
 }

@@ -151,7 +151,7 @@ fn needed_by(stack: &Stack) -> BTreeSet<String> {
 fn followed(service: &Service, stack: &Stack) -> BTreeSet<String> {
     let (model, mut images) = (stack.model(), BTreeSet::new());
     for (name, declared) in model.services() {
-        if declared["build"].is_null() && policy::fetch(service, name, declared).follows() {
+        if !declared.has_build() && policy::fetch(service, name, declared).follows() {
             images.insert(model.image(name, declared));
         }
     }

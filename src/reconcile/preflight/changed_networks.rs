@@ -82,7 +82,7 @@ pub fn examine(
             continue;
         };
         let name = services_to_create.first().map_or(first.name(), String::as_str);
-        let definition = stack.model().top("networks", key_of(&refusal));
+        let definition = stack.model().network(key_of(&refusal));
         // The network has to be removable, and its new subnet free. A rollback needs neither if the
         // change has moved the containers to another network, and has left this one alone.
         let recreation = match check_removable(&network, &desired.project, &leaving) {

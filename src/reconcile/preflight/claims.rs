@@ -14,15 +14,14 @@ pub mod writers;
 
 use std::fmt;
 
-use serde_json::Value;
-
 use renew_base::sys::net::ports::Port;
 use renew_clients::docker::engine::Container;
+use renew_stacks::model::Model;
 use renew_stacks::model::network::addresses::{Address, fixed};
 use renew_stacks::model::network::ports::wanted;
 use renew_stacks::model::storage::data::{Data, reaches, written_by};
 use renew_stacks::model::variables::plain;
-use renew_stacks::model::{Model, referred};
+use renew_stacks::model::views::ServiceView;
 
 /// A resource that only one container can have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,8 +103,8 @@ pub fn claims_of(container: &Container) -> Vec<Claim> {
 
 /// Lists the resources that a definition needs. Leaves out a port range with more ports than
 /// replicas, since no particular port of it is needed.
-pub fn needed(model: Model<'_>, declared: &Value) -> Vec<Claim> {
-    let n_replicas = usize::try_from(model.replicas(declared)).unwrap_or(usize::MAX);
+pub fn needed(model: Model<'_>, declared: ServiceView<'_>) -> Vec<Claim> {
+    let n_replicas = usize::try_from(declared.replicas()).unwrap_or(usize::MAX);
     let ports = wanted(declared).into_iter().filter(|choices| choices.len() <= n_replicas.max(1));
     with_ports(model, declared, ports)
 }
@@ -113,10 +112,10 @@ pub fn needed(model: Model<'_>, declared: &Value) -> Vec<Claim> {
 /// Lists the name, the fixed addresses and the data of a definition, together with these `ports`.
 fn with_ports(
     model: Model<'_>,
-    declared: &Value,
+    declared: ServiceView<'_>,
     ports: impl Iterator<Item = Vec<Port>>,
 ) -> Vec<Claim> {
-    let name = declared["container_name"].as_str().map(plain).map(Claim::Name);
+    let name = declared.container_name().map(plain).map(Claim::Name);
     let ports = ports.flatten().map(Claim::Port);
     let addresses = fixed(model, declared).into_iter();
     let addresses = addresses.map(|(network, _, address)| Claim::Address(network, address));
@@ -130,7 +129,7 @@ pub fn claimed(
     other: &Container,
     own: &[&Container],
     model: Model<'_>,
-    declared: &Value,
+    declared: ServiceView<'_>,
 ) -> Vec<Claim> {
     let mut claims = with_ports(model, declared, wanted(declared).into_iter());
     claims.retain(|claim| !claim.is_shared_by(own.iter().copied()));
@@ -144,17 +143,17 @@ pub fn claimed(
 }
 
 /// Returns true if a definition still asks for the resource.
-pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
+pub fn keeps(model: Model<'_>, declared: ServiceView<'_>, claim: &Claim) -> bool {
     match claim {
         Claim::Port(port) => wanted(declared).iter().flatten().any(|own| own.overlaps(port)),
-        Claim::Name(name) => declared["container_name"].as_str().map(plain).as_ref() == Some(name),
+        Claim::Name(name) => declared.container_name().map(plain).as_ref() == Some(name),
         Claim::Address(network, address) => {
             let own = fixed(model, declared);
             own.iter().any(|(name, _, own)| name == network && own == address)
         }
         // With `volumes_from`, the lending container decides about the data.
         Claim::Data(data) => {
-            let borrows = declared["volumes_from"].as_array().is_some_and(|all| !all.is_empty());
+            let borrows = declared.borrows_volumes();
             borrows || reaches(model, declared).iter().any(|own| own.contains(data))
         }
     }
@@ -162,12 +161,12 @@ pub fn keeps(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
 
 /// Returns true if the engine may assign the resource unasked: an address in a network that the
 /// definition joins without a fixed address.
-pub fn may_get(model: Model<'_>, declared: &Value, claim: &Claim) -> bool {
+pub fn may_get(model: Model<'_>, declared: ServiceView<'_>, claim: &Claim) -> bool {
     let Claim::Address(network, address) = claim else { return false };
     let own = fixed(model, declared);
     let chooses = own.iter().any(|(name, _, own)| name == network && own.replaces(address));
-    let networks = referred(&declared["networks"]);
-    networks.iter().any(|key| model.real_name("networks", key) == *network) && !chooses
+    let networks = declared.network_keys();
+    networks.iter().any(|key| model.network_name(key) == *network) && !chooses
 }
 
 #[cfg(test)]
@@ -177,6 +176,7 @@ mod tests {
     use super::{Claim, keeps, may_get};
     use renew_stacks::model::Model;
     use renew_stacks::model::network::addresses::Address;
+    use renew_stacks::model::views::ServiceView;
 
     #[test]
     fn a_released_address_is_detected() {
@@ -193,7 +193,10 @@ mod tests {
             (json!({"network_mode": "host"}), ""),
         ] {
             let model = Model::new(&whole);
-            let found = match (keeps(model, &declared, &claim), may_get(model, &declared, &claim)) {
+            let found = match (
+                keeps(model, ServiceView::new(&declared), &claim),
+                may_get(model, ServiceView::new(&declared), &claim),
+            ) {
                 (true, false) => "keeps it",
                 (false, true) => "may get it",
                 (false, false) => "",

@@ -4,15 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::lookup::{Candidate, Preflight};
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::sys;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Info, Shown};
-use renew_stacks::model::devices::{named_devices, reserved};
 use renew_stacks::model::variables::plain;
+use renew_stacks::model::views::{DeviceRequest, ServiceView};
 use renew_stacks::stack::ignored_keys::{CDI_DEVICES, GPUS};
 
 /// The program that the engine looks for at startup to enable NVIDIA GPUs (moby
@@ -22,11 +20,11 @@ const NVIDIA_HOOK: &str = "nvidia-container-runtime-hook";
 /// Reports the first runtime, CDI device or GPU driver that the engine lacks.
 pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
     let (name, declared) = (candidate.name(), candidate.declared);
-    if ["runtime", "devices", "deploy", "gpus"].into_iter().all(|key| declared[key].is_null()) {
+    if !declared.may_need_drivers() {
         return None;
     }
     let info = clients.info()?;
-    if let Some(runtime) = declared["runtime"].as_str().filter(|name| lacks(info, name)) {
+    if let Some(runtime) = declared.runtime().filter(|name| lacks(info, name)) {
         let all: Vec<&str> = info.runtimes.iter().map(String::as_str).collect();
         return Some(Problem::engine(
             Cause::RuntimeMissing,
@@ -38,9 +36,12 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
         ));
     }
     // An old compose ignores the key `gpus`. That case is left to `check_dropped`.
-    let gpus =
-        if GPUS.is_ignored(candidate.stack, declared) { &Value::Null } else { &declared["gpus"] };
-    let missing = cdi_devices(declared, gpus).into_iter().find(|device| !has_device(info, device));
+    let gpus = if GPUS.is_ignored(candidate.stack, declared) {
+        Vec::new()
+    } else {
+        declared.gpus().collect()
+    };
+    let missing = cdi_devices(declared, &gpus).into_iter().find(|device| !has_device(info, device));
     if let Some(device) = missing {
         let why = match info.has_cdi {
             true => "which the engine does not know",
@@ -55,7 +56,7 @@ pub(super) fn check(clients: &Clients<'_>, candidate: &Candidate<'_>) -> Option<
     // The hook can only be looked up for a local engine. Newer engines may use CDI instead.
     let is_here = info.name == sys::env::hostname() && !info.has_cdi;
     let lacks =
-        is_here && wants_gpu(declared, gpus) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
+        is_here && wants_gpu(declared, &gpus) && sys::env::engine_finds(NVIDIA_HOOK) == Some(false);
     lacks.then(|| {
         Problem::engine(
             Cause::DeviceMissing,
@@ -77,14 +78,14 @@ pub(super) fn check_dropped(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    let Candidate { stack, declared, key, .. } = candidate;
+    let Candidate { stack, declared, ref key, .. } = *candidate;
     let mut dropped = Some(CDI_DEVICES).filter(|it| it.is_ignored(stack, declared));
     if GPUS.is_ignored(stack, declared) {
         for container in preflight.observation.containers_of(key) {
             // If the container has more device requests than `deploy.resources` reserves, the rest
             // can only be kept through `gpus`.
             let shown = Shown::read(preflight.clients.engine()?, container)?;
-            if shown.is_some_and(|it| it.device_requests() > reserved(declared).count()) {
+            if shown.is_some_and(|it| it.device_requests() > declared.reserved_devices().count()) {
                 dropped = Some(GPUS);
             }
         }
@@ -112,12 +113,11 @@ fn lacks(info: &Info, runtime: &str) -> bool {
 }
 
 /// Devices of the container device interface, as in `nvidia.com/gpu=all`.
-fn cdi_devices(declared: &Value, gpus: &Value) -> BTreeSet<String> {
-    let mut devices: BTreeSet<String> = named_devices(declared).collect();
-    let requests = reserved(declared).chain(gpus.as_array().into_iter().flatten());
-    for request in requests.filter(|request| request["driver"] == "cdi") {
-        let ids = request["device_ids"].as_array().into_iter().flatten();
-        devices.extend(ids.filter_map(Value::as_str).map(plain));
+fn cdi_devices<'m>(declared: ServiceView<'m>, gpus: &[DeviceRequest<'m>]) -> BTreeSet<String> {
+    let mut devices: BTreeSet<String> = declared.named_devices().collect();
+    let requests = declared.reserved_devices().chain(gpus.iter().copied());
+    for request in requests.filter(|request| request.driver() == Some("cdi")) {
+        devices.extend(request.device_ids().map(plain));
     }
     devices
 }
@@ -127,13 +127,12 @@ fn has_device(info: &Info, device: &str) -> bool {
 }
 
 /// Returns true if a definition asks for a GPU of the engine's default driver, which is NVIDIA's.
-fn wants_gpu(declared: &Value, gpus: &Value) -> bool {
-    let of_gpus = reserved(declared).filter(|request| {
-        request["capabilities"].as_array().is_some_and(|all| all.contains(&"gpu".into()))
-    });
+fn wants_gpu<'m>(declared: ServiceView<'m>, gpus: &[DeviceRequest<'m>]) -> bool {
+    let of_gpus =
+        declared.reserved_devices().filter(|request| request.capabilities().any(|it| it == "gpu"));
     // Compose adds that capability to each request under the key `gpus`.
-    let mut requests = of_gpus.chain(gpus.as_array().into_iter().flatten());
-    requests.any(|request| matches!(request["driver"].as_str(), None | Some("" | "nvidia")))
+    let mut requests = of_gpus.chain(gpus.iter().copied());
+    requests.any(|request| matches!(request.driver(), None | Some("" | "nvidia")))
 }
 
 #[cfg(test)]
@@ -163,9 +162,10 @@ mod tests {
                 "nvidia.com/gpu=all v.com/c=1",
             ),
         ] {
-            assert_eq!(wants_gpu(&declared, &declared["gpus"]), gpu, "{declared}");
-            let found: Vec<String> =
-                cdi_devices(&declared, &declared["gpus"]).into_iter().collect();
+            let service = super::ServiceView::new(&declared);
+            let gpus = Vec::from_iter(service.gpus());
+            assert_eq!(wants_gpu(service, &gpus), gpu, "{declared}");
+            let found: Vec<String> = cdi_devices(service, &gpus).into_iter().collect();
             assert_eq!(found.join(" "), devices, "{declared}");
         }
     }

@@ -77,9 +77,9 @@ pub fn exposures(cx: &Context<'_>, service: &Service, stacks: &[Stack]) -> Vec<E
 /// Lists the paths that a compose service mounts, directly or through `volumes_from` in its stack.
 fn own_and_borrowed(model: Model<'_>, name: &str) -> Vec<(String, Access)> {
     let all = closure([name], |name| {
-        let lenders = model.service(name).and_then(|it| it["volumes_from"].as_array());
+        let lenders = model.service(name).unwrap_or_default().volumes_from();
         // To be safe, a `:ro` behind the name does not count.
-        lenders.into_iter().flatten().filter_map(|lender| lender.as_str()?.split(':').next())
+        lenders.filter_map(|lender| lender.split(':').next())
     });
     let services = all.into_iter().filter_map(|name| model.service(name));
     services.flat_map(|service| mounted_paths(model, service)).collect()

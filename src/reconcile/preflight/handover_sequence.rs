@@ -7,8 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::claims::writers::written_in;
 use super::{Blocked, Claim, claimed, keeps, may_get};
 use crate::observe::Observation;
@@ -18,6 +16,7 @@ use renew_core::decide::closure::closure;
 use renew_core::decide::needs::{Edge, Graph};
 use renew_core::decide::plan::{Action, Reason, ServiceKey, Step};
 use renew_core::decide::waves::{Condition, Dependencies, reachable};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, declared};
 
 /// The resolution of a handover whose other half is blocked.
@@ -95,7 +94,7 @@ pub fn inner_handovers(
 pub fn new_data(
     taker: &ServiceKey,
     stack: &Stack,
-    wanted: &Value,
+    wanted: ServiceView<'_>,
     observation: &Observation,
 ) -> Vec<(ServiceKey, Claim)> {
     let wrote = observation.record.service(taker).map(written_in).unwrap_or_default();

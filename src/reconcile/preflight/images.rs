@@ -19,7 +19,7 @@ pub(super) fn check_presence(
     if observation.observed.images.get(image)?.local_id.is_some() || candidate.action.pull {
         return None;
     }
-    let policy = candidate.declared["pull_policy"].as_str();
+    let policy = candidate.declared.pull_policy();
     let why = policy.map(|policy| format!(", and its pull_policy is {policy}"));
     let (name, why) = (candidate.name(), why.unwrap_or_default());
     Some(Problem::engine(

@@ -6,8 +6,6 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value;
-
 use super::claims::{Claim, keeps};
 use crate::context::Context;
 use crate::observe::Observation;
@@ -16,6 +14,7 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, ContainerId, NetworkInspected};
 use renew_core::decide::plan::{Action, ServiceKey, Step};
 use renew_stacks::model::Model;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, Stacks, declared};
 
 /// Compose services whose containers cannot be created now, each with its obstacle.
@@ -137,7 +136,7 @@ pub(super) struct Candidate<'p> {
     pub key: ServiceKey,
     pub stack: &'p Stack,
     /// The definition of the compose service.
-    pub declared: &'p Value,
+    pub declared: ServiceView<'p>,
 }
 
 impl Candidate<'_> {

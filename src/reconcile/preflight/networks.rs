@@ -2,16 +2,14 @@
 //! or volume must exist, or be created in time by another stack (its provider). Compose must be
 //! able to create the other networks: their names and subnets have to be free.
 
-use serde_json::Value;
-
 use super::lookup::{Candidate, Preflight};
 use super::providers;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::net::http::Cidr;
 use renew_clients::docker::engine::{AddressPool, NetworkInspected};
 use renew_core::decide::plan::Step;
-use renew_stacks::model::referred;
 use renew_stacks::model::variables::plain;
+use renew_stacks::model::views::{AddressBlock, NetworkView, ServiceView};
 
 /// The label with a network's key in the compose file.
 const NAME: &str = "com.docker.compose.network";
@@ -31,13 +29,13 @@ pub(super) fn check(
     {
         return Ok(absent(preflight, candidate, "network", &name));
     }
-    for key in referred(&candidate.declared["networks"]) {
-        let definition = candidate.model().top("networks", &key);
-        let name = candidate.model().real_name("networks", &key);
+    for key in candidate.declared.network_keys() {
+        let definition = candidate.model().network(&key);
+        let name = candidate.model().network_name(&key);
         let found = preflight.network(&name)?;
         // An external network has to exist. Any other may exist only if compose made it for this
         // key, unless compose is new enough to use such a network as it is.
-        let problem = match (definition["external"] == true, found) {
+        let problem = match (definition.is_external(), found) {
             (true, None) if may_come() => None,
             (true, None) => absent(preflight, candidate, "network", &name),
             (true, Some(_)) => None,
@@ -62,7 +60,7 @@ pub(super) fn check_volumes(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    for name in candidate.model().external("volumes", candidate.declared) {
+    for name in candidate.model().external_volumes(candidate.declared) {
         if !preflight.clients.engine()?.has_volume(&name)? {
             return Ok(absent(preflight, candidate, "volume", &name));
         }
@@ -101,7 +99,7 @@ pub(super) fn check_subnet(
     preflight: &Preflight<'_>,
     compose_service: &str,
     network: &str,
-    definition: &Value,
+    definition: NetworkView<'_>,
 ) -> Result<Option<Problem>, Problem> {
     let Some((subnet, holder)) = holder_of_subnet(preflight, network, definition)? else {
         return Ok(None);
@@ -123,12 +121,11 @@ pub(super) fn check_subnet(
 fn holder_of_subnet<'p>(
     preflight: &'p Preflight<'_>,
     own_network: &str,
-    definition: &Value,
+    definition: NetworkView<'_>,
 ) -> Result<Option<(Cidr, &'p NetworkInspected)>, Problem> {
     // Other drivers have address spaces of their own.
-    let ipam = &definition["ipam"]["driver"];
-    let is_default = ipam.is_null() || ipam == "default";
-    if !is_default || definition["driver"] == "overlay" {
+
+    if !definition.has_default_ipam() || definition.driver() == Some("overlay") {
         return Ok(None);
     }
     for subnet in subnets(definition) {
@@ -151,10 +148,10 @@ pub(super) fn holders_of_subnets(
     candidate: &Candidate<'_>,
 ) -> Result<Vec<String>, Problem> {
     let mut holders = Vec::new();
-    for key in referred(&candidate.declared["networks"]) {
-        let definition = candidate.model().top("networks", &key);
-        let name = candidate.model().real_name("networks", &key);
-        if definition["external"] != true
+    for key in candidate.declared.network_keys() {
+        let definition = candidate.model().network(&key);
+        let name = candidate.model().network_name(&key);
+        if !definition.is_external()
             && !preflight.networks()?.iter().any(|network| network.name == name)
         {
             let holder = holder_of_subnet(preflight, &name, definition)?;
@@ -176,8 +173,8 @@ fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cid
         return true;
     }
     for stack in preflight.stacks.list.iter().filter(|stack| stack.project() == project) {
-        let definition = stack.model().top("networks", key);
-        if !definition.is_null() {
+        let definition = stack.model().network(key);
+        if definition.is_declared() {
             let subnets = subnets(definition);
             // Without a declared subnet, the engine might choose the same one again.
             let keeps = subnets.is_empty() || subnets.iter().any(|other| other.overlaps(subnet));
@@ -189,28 +186,30 @@ fn will_free(preflight: &Preflight<'_>, network: &NetworkInspected, subnet: &Cid
 }
 
 /// Returns the network that `network_mode` names, unless its value is a keyword or a reference.
-pub fn named_in_mode(declared: &Value) -> Option<String> {
-    let mode = declared["network_mode"].as_str().map(plain)?;
+pub fn named_in_mode(declared: ServiceView<'_>) -> Option<String> {
+    let mode = declared.network_mode().map(plain)?;
     let has_meaning = ["", "default", "bridge", "host", "none"].contains(&&*mode);
     (!has_meaning && !mode.contains(':')).then_some(mode)
 }
 
 /// Lists the address pools of a network definition.
-pub(super) fn pools(definition: &Value) -> Vec<AddressPool> {
-    let is_bridge = definition["driver"].as_str().is_none_or(|driver| driver == "bridge");
+pub(super) fn pools(definition: NetworkView<'_>) -> Vec<AddressPool> {
+    let is_bridge = definition.driver().is_none_or(|driver| driver == "bridge");
     let mut pools = Vec::new();
-    for block in definition["ipam"]["config"].as_array().into_iter().flatten() {
-        let [subnet, range, gateway] = ["subnet", "ip_range", "gateway"]
-            .map(|key| block[key].as_str().map(plain).unwrap_or_default());
-        let auxiliary = block["aux_addresses"].as_object().into_iter().flatten();
-        let auxiliary = auxiliary.filter_map(|(_, address)| address.as_str());
-        pools.push(AddressPool::declared(&subnet, &range, &gateway, auxiliary, is_bridge));
+    for AddressBlock { subnet, range, gateway, auxiliary } in definition.address_blocks() {
+        pools.push(AddressPool::declared(
+            &subnet,
+            &range,
+            &gateway,
+            auxiliary.into_iter(),
+            is_bridge,
+        ));
     }
     pools
 }
 
 /// Lists the subnets of a network definition.
-fn subnets(definition: &Value) -> Vec<Cidr> {
+fn subnets(definition: NetworkView<'_>) -> Vec<Cidr> {
     pools(definition).iter().filter_map(|pool| pool.subnet).collect()
 }
 

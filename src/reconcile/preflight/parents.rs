@@ -2,8 +2,6 @@
 //! `network_mode: "container:vpn"`. They must exist, and must run if a namespace is shared. Compose
 //! notices that only after it has removed the old container.
 
-use serde_json::Value;
-
 use super::lookup::{Blocked, Candidate, Preflight};
 use super::providers;
 use renew_base::problem::{Cause, Problem};
@@ -11,6 +9,7 @@ use renew_clients::docker::engine::ContainerId;
 use renew_core::decide::plan::{Parent, Shared, Step, is_name_of};
 use renew_stacks::model::sharing;
 use renew_stacks::model::variables::plain;
+use renew_stacks::model::views::ServiceView;
 
 /// A reference to another container.
 #[derive(Debug, PartialEq, Eq)]
@@ -87,7 +86,7 @@ pub(super) fn unavailable(
 /// Returns true if this run creates or starts a container with this name.
 fn will_start(preflight: &Preflight<'_>, container: &str, blocked: &Blocked) -> bool {
     preflight.actions.iter().filter_map(|action| preflight.candidate(action)).any(|other| {
-        let fixed_name = other.declared["container_name"].as_str().map(plain);
+        let fixed_name = other.declared.container_name().map(plain);
         matches!(other.action.step, Step::Start | Step::Recreate)
             && !blocked.contains_key(&other.key)
             && is_name_of(container, &other.key, fixed_name.as_deref())
@@ -110,7 +109,7 @@ fn defect(preflight: &Preflight<'_>, need: &Need) -> Result<Option<Defect>, Prob
 }
 
 /// Lists the references of a definition to containers by name.
-fn needs(declared: &Value) -> Vec<Need> {
+fn needs(declared: ServiceView<'_>) -> Vec<Need> {
     let tied = sharing::ties(declared).into_iter().filter_map(|tie| match tie.parent {
         Parent::Container(name) => Some(Need {
             parent: plain(&name),
@@ -121,8 +120,7 @@ fn needs(declared: &Value) -> Vec<Need> {
         Parent::Service(_) => None,
     });
     // Outside docker's default bridge a link is only an alias, and the engine does not check it.
-    let links = declared["external_links"].as_array().into_iter().flatten();
-    let links = links.filter(|_| declared["network_mode"] == "bridge").filter_map(Value::as_str);
+    let links = declared.external_links().filter(|_| declared.network_mode() == Some("bridge"));
     let linked = links.map(|link| Need {
         parent: plain(link.split(':').next().unwrap_or(link)),
         relation: "is linked to",
@@ -137,6 +135,7 @@ mod tests {
     use serde_json::json;
 
     use super::needs;
+    use renew_stacks::model::views::ServiceView;
 
     #[test]
     fn references_to_named_containers_are_found() {
@@ -152,7 +151,7 @@ mod tests {
                 "external_links db alive, external_links web alive",
             ),
         ] {
-            let words = needs(&declared).into_iter().map(|need| {
+            let words = needs(ServiceView::new(&declared)).into_iter().map(|need| {
                 format!(
                     "{} {}{}",
                     need.field,

@@ -4,19 +4,16 @@
 
 use std::path::Path;
 
-use serde_json::Value;
-
 use super::lookup::{Candidate, Preflight};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::host_path::may_exist;
-use renew_stacks::model::devices::device_sources;
-use renew_stacks::model::storage::opened;
-use renew_stacks::model::{inside, referred};
+use renew_stacks::model::inside;
+use renew_stacks::model::views::{FileView, HostPathCreation, MountKind, MountView};
 
 /// Reports the first missing device or path.
 pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<Problem> {
     let name = candidate.name();
-    for path in device_sources(candidate.declared) {
+    for path in candidate.declared.device_sources() {
         // Without a slash it is a device of the container device interface.
         if path.starts_with('/') && !may_exist(Path::new(&path)) {
             let message = format!("{name} needs the device {path}, which this host does not have");
@@ -41,11 +38,10 @@ pub(super) fn check(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Opt
 
 /// Finds a missing bind source that docker would not create.
 fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<String> {
-    let volumes = candidate.declared["volumes"].as_array().into_iter().flatten();
-    for bind in volumes.filter(|volume| volume["type"] == "bind") {
-        let Some(path) = opened::path_of(bind) else { continue };
+    for bind in candidate.declared.mounts().filter(|mount| mount.kind() == MountKind::Bind) {
+        let Some(path) = bind.given_path() else { continue };
         if !will_exist(candidate, preflight.worktree_root, &path)
-            && !docker_creates(preflight, candidate, &bind["bind"])
+            && !docker_creates(preflight, candidate, bind)
         {
             return Some(path);
         }
@@ -55,16 +51,8 @@ fn missing_bind(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Option<
 
 /// Finds a missing file of a config or a secret.
 fn missing_file(candidate: &Candidate<'_>, worktree_root: &Path) -> Option<String> {
-    for section in ["configs", "secrets"] {
-        for name in referred(&candidate.declared[section]) {
-            if let Some(path) = opened::path_of(candidate.model().top(section, &name))
-                && !will_exist(candidate, worktree_root, &path)
-            {
-                return Some(path);
-            }
-        }
-    }
-    None
+    let files = candidate.model().files_of(candidate.declared).into_iter();
+    files.filter_map(FileView::given_path).find(|path| !will_exist(candidate, worktree_root, path))
 }
 
 /// Returns true if a path exists or comes with the commit. That is checked out only after the preflight.
@@ -77,16 +65,21 @@ fn will_exist(candidate: &Candidate<'_>, worktree_root: &Path, path: &str) -> bo
     is_in_commit || is_decrypted_mount || may_exist(Path::new(path))
 }
 
-/// Returns true if docker creates the missing source of a bind with these options. Compose omits
+/// Returns true if docker creates the missing source of a bind. Compose omits
 /// `create_host_path` from its JSON when it has the default value. Some builds default to `false`
 /// (Debian's 2.40), and the version does not show it, so the installed compose is probed. If the
 /// probe fails, the decision is left to the engine.
-fn docker_creates(preflight: &Preflight<'_>, candidate: &Candidate<'_>, options: &Value) -> bool {
-    match options["create_host_path"].as_bool() {
-        Some(creates) => creates,
+fn docker_creates(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+    bind: MountView<'_>,
+) -> bool {
+    match bind.host_path_creation() {
+        HostPathCreation::Wanted => true,
+        HostPathCreation::Refused => false,
         // Up to compose 2.26, a bind without options needs an existing source.
-        None if options.is_null() => !candidate.stack.compose_is_before((2, 27)),
-        None => {
+        HostPathCreation::NoOptions => !candidate.stack.compose_is_before((2, 27)),
+        HostPathCreation::Omitted => {
             let compose = preflight.clients.compose();
             let omits_false = compose.and_then(|compose| compose.leaves_out_no_host_path());
             !matches!(omits_false, Ok(true))

@@ -15,8 +15,8 @@ use renew_clients::docker::engine::{Inspected, State};
 use renew_core::decide::plan::{Action, Desired, is_change};
 use renew_core::state::{ServiceRecord, UnsetVariable};
 use renew_stacks::model::values;
-use renew_stacks::model::values::ENVIRONMENT;
-use renew_stacks::model::variables::plain;
+use renew_stacks::model::values::{ENVIRONMENT, ShownValue};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::resolve::encrypted::encrypted_values;
 use renew_stacks::stack::{Stacks, declared};
 
@@ -81,22 +81,16 @@ fn brings_ciphertext(definition: &Value, repeated_release: Option<&ServiceRecord
     let known = repeated_release.filter(|past| past.is_known());
     values::encrypted(definition).iter().any(|(place, _)| {
         !place.starts_with(ENVIRONMENT)
-            || known.is_none_or(|past| past.definition.pointer(place) != definition.pointer(place))
+            || known.is_none_or(|past| !values::are_same_at(&past.definition, definition, place))
     })
 }
 
 /// Lists the variables that `environment` names without a value, and that had one in the `past`.
 /// Compose leaves them out without a warning.
 fn no_longer_passed<'d>(new_definition: &'d Value, past: &ServiceRecord) -> Vec<&'d str> {
-    let mut names = Vec::new();
-    for (name, value) in new_definition["service"]["environment"].as_object().into_iter().flatten()
-    {
-        let before = past.definition["service"]["environment"][name].as_str();
-        if value.is_null() && before.is_some_and(|before| !before.is_empty()) {
-            names.push(name.as_str());
-        }
-    }
-    names
+    let had_value =
+        |name: &&str| ServiceView::recorded(past).variable(name).is_some_and(|it| !it.is_empty());
+    ServiceView::of(new_definition).unset_variables().filter(had_value).collect()
 }
 
 /// Returns true if the compose service already did without the variable. The container is asked
@@ -119,26 +113,23 @@ fn was_missing(
             [new_definition, &before].map(|it| has_value(container?, it, place));
         as_now == Some(true)
             || as_before.unwrap_or(past.is_known())
-                && (is_recorded || before.pointer(place) == new_definition.pointer(place))
+                && (is_recorded || values::are_same_at(&before, new_definition, place))
     })
 }
 
 /// Tells if a container has the value that a definition has at a JSON `pointer`. Returns `None` for
 /// a place that cannot be compared with what the engine shows.
 fn has_value(container: &Inspected, definition: &Value, pointer: &str) -> Option<bool> {
-    let value = plain(definition.pointer(pointer)?.as_str()?);
-    let (section, key) = pointer.strip_prefix("/service/")?.split_once('/')?;
-    // Undo the escapes of the JSON pointer.
-    let key = key.replace("~1", "/").replace("~0", "~");
-    match section {
-        "environment" => Some(container.env.0.contains(&format!("{key}={value}"))),
-        "labels" => Some(container.labels.get(&key) == Some(&value)),
-        "volumes" if value.starts_with('/') => {
-            let mut ends = container.mounts.iter().flat_map(|it| [&it.source, &it.destination]);
-            Some(ends.any(|end| end.trim_end_matches('/') == value.trim_end_matches('/')))
+    Some(match values::shown_at(definition, pointer)? {
+        ShownValue::Variable { name, value } => {
+            container.env.0.contains(&format!("{name}={value}"))
         }
-        _ => None,
-    }
+        ShownValue::Label { name, value } => container.labels.get(&name) == Some(&value),
+        ShownValue::MountPath(path) => {
+            let mut ends = container.mounts.iter().flat_map(|it| [&it.source, &it.destination]);
+            ends.any(|end| end.trim_end_matches('/') == path.trim_end_matches('/'))
+        }
+    })
 }
 
 fn newly_missing(name: &str, labels: &[&str]) -> Problem {

@@ -16,7 +16,7 @@ use renew_base::sys::disk::host_path::is_gone;
 use renew_clients::docker::engine::{Container, ContainerMount, Engine, State};
 use renew_core::decide::plan::{Action, MountSource};
 use renew_core::state::ServiceRecord;
-use renew_stacks::model::devices::device_sources;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{Model, inside};
 
 /// Reports a vanished source that the service had, and that the new containers would mount.
@@ -92,7 +92,7 @@ pub fn of_container(engine: &Engine, container: &Container) -> Result<Vec<PathBu
 
 /// Lists the host devices of a recorded version that no longer exist.
 pub fn devices(version: &ServiceRecord) -> impl Iterator<Item = PathBuf> {
-    let paths = device_sources(&version.definition["service"]).map(PathBuf::from);
+    let paths = ServiceView::of(&version.definition).device_sources().map(PathBuf::from);
     paths.filter(|path| path.is_absolute() && is_gone(path))
 }
 
@@ -111,7 +111,7 @@ fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<
     let is_proven = !preflight.observation.unverified.contains(&candidate.key);
     let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
     let definition = past.map_or(&Value::Null, |past| &past.definition);
-    let mut recorded = Model::new(definition).mounts(&definition["service"]).declared;
+    let mut recorded = Model::new(definition).mounts(ServiceView::of(definition)).declared;
     recorded.extend(past.into_iter().flat_map(|past| past.other_mounts()));
     let mut sources: Vec<MountSource> = recorded.values().map(without_links).collect();
     let root = preflight.worktree_root;

@@ -18,6 +18,7 @@ use renew_stacks::model::Model;
 use renew_stacks::model::storage::data::is_anonymous;
 use renew_stacks::model::storage::mounts::clean;
 use renew_stacks::model::storage::opened;
+use renew_stacks::model::views::ServiceView;
 
 /// Notes in the entry of a compose service (`record`) the directory from which its containers were
 /// started, and their bind mounts. Both are cleared if that is one of renew's own `directories`.
@@ -60,7 +61,7 @@ pub fn note_mounts(
         return;
     };
     // The mounts that the recorded definition asks for, by their path in the container.
-    let service = &record.definition["service"];
+    let service = ServiceView::of(&record.definition);
     let recorded_mounts = Model::new(&record.definition).mounts(service).declared;
     let opened = opened::of_definition(&record.definition);
     // `unlike` marks containers that renew has taken over and that no known commit declares.
@@ -82,7 +83,7 @@ pub fn note_mounts(
             Some(MountSource::Volume(name)) => name != source,
             // Neither a bind nor a named volume is declared here. That matters if a container of
             // unknown origin can write to the mount, and `volumes_from` does not explain it.
-            Some(_) | None => is_unlike && mount.writable && service["volumes_from"].is_null(),
+            Some(_) | None => is_unlike && mount.writable && !service.has_volumes_from(),
         };
         // While a compose service is healed from its release, its effective version has the mounts
         // of that release and not git's. So a difference that was noted before stays.

@@ -29,7 +29,7 @@ pub fn behind_in<'c>(
     for other in containers {
         let hosts = host_names(stacks, other);
         for stack in &stacks.list {
-            for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(it))
+            for (name, _) in stack.model().services().filter(|(_, it)| hosts.are_in_definition(*it))
             {
                 graph.add(&ServiceKey::new(stack.project(), name), Edge::Names, [other.key()]);
             }

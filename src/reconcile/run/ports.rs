@@ -13,8 +13,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use super::scope::RunScope;
 use super::targets::Target;
 use crate::observe::{Observation, listeners};
@@ -25,8 +23,10 @@ use renew_base::sys::net::ports::InnerPorts;
 use renew_clients::docker::engine::State;
 use renew_core::decide::plan::{Action, DesiredService, ServiceKey, Step};
 use renew_core::state::{Listened, Record, ServiceRecord, releases};
+use renew_stacks::model::edit;
 use renew_stacks::model::network::rerouting::Rerouting;
 use renew_stacks::model::network::routes::Routes;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::declared;
 
 /// What the ports of a service are judged from: the state to reach, and the existing containers.
@@ -68,7 +68,7 @@ impl Ports<'_> {
                 && let Some(release) = release
                 && let Some((_, new)) = declared(&self.target.effective_stacks().list, &key)
             {
-                owed.rerouting = Rerouting::between(&release.definition["service"], new);
+                owed.rerouting = Rerouting::between(ServiceView::recorded(release), new);
                 owed.is_only_relabelled = self.is_only_relabelled(record, &key.project);
             }
             all.insert(key, owed);
@@ -184,10 +184,7 @@ impl Ports<'_> {
     /// its labels.
     fn is_only_relabelled(&self, record: &Record, project: &str) -> bool {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
-        let unlabelled = |mut definition: Value| {
-            definition["service"]["labels"] = Value::Null;
-            definition
-        };
+
         desired.services().filter(|(key, _)| key.project == project).all(|(key, wanted)| {
             let Some((recorded, (stack, new))) =
                 record.service(&key).zip(declared(&stacks.list, &key))
@@ -196,8 +193,8 @@ impl Ports<'_> {
             };
             (wanted.replicas == 0 || recorded.image_id == self.image_id(&key, wanted))
                 && recorded.files == wanted.files
-                && unlabelled(recorded.definition.clone())
-                    == unlabelled(stack.model().definition(new))
+                && edit::without_labels(recorded.definition.clone())
+                    == edit::without_labels(stack.model().definition(new))
         })
     }
 

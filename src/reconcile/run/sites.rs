@@ -43,8 +43,8 @@ use renew_core::decide::sites::{HTTP_PORT, HTTPS_PORT, Reply, Site};
 use renew_core::state::Record;
 use renew_core::state::record::sites::{AnsweredSite, ContainerAddress, Login, SitesBefore};
 use renew_core::state::sites::KnownSites;
-use renew_stacks::model::network::sites::labels;
 use renew_stacks::model::network::traefik;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, declared};
 
 /// The time for which Traefik may put off a change of its routes.
@@ -216,8 +216,8 @@ pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<Stack
     let named = named::of_stacks(stacks, &record.settings.latest);
     // A typo that the release has too does not keep its neighbours from being removed.
     let has_new_typo = |key: &ServiceKey| {
-        let old = record.service(key).map(|it| labels(&it.definition["service"]));
-        let new = declared(stacks, key).map(|(_, it)| labels(it));
+        let old = record.service(key).map(|it| ServiceView::recorded(it).labels());
+        let new = declared(stacks, key).map(|(_, it)| it.labels());
         !traefik::typos(&new.unwrap_or_default())
             .is_subset(&traefik::typos(&old.unwrap_or_default()))
     };
@@ -230,7 +230,7 @@ pub fn of_target(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Vec<Stack
 /// Returns true if one of these compose services has a typo in a label for Traefik.
 pub fn has_typo(stacks: &[Stack], keys: &Keys) -> bool {
     let mut definitions = keys.iter().filter_map(|key| declared(stacks, key));
-    definitions.any(|(_, it)| !traefik::typos(&labels(it)).is_empty())
+    definitions.any(|(_, it)| !traefik::typos(&it.labels()).is_empty())
 }
 
 /// The sites of the release that the target still names. Any other site of the target is new, and

@@ -43,8 +43,9 @@ use renew_core::decide::snapshots::databases::is_database;
 use renew_core::decide::version::{VersionChange, name_and_tag};
 use renew_core::state::ServiceRecord;
 use renew_stacks::model::network::hosts::HostNames;
-use renew_stacks::model::sharing;
 use renew_stacks::model::storage::data::{mounted_by, written_by};
+use renew_stacks::model::views::{PortView, ServiceView};
+use renew_stacks::model::{Model, sharing};
 
 /// A compose service before and after a change, as entries of the record (the service's state
 /// file). An empty entry means that it does not exist on that side.
@@ -151,8 +152,8 @@ fn names_as_host<'c>(
     other_containers: impl Iterator<Item = &'c Container>,
 ) -> bool {
     let hosts =
-        HostNames::declared(&other_key.service, [&other.definition["service"]], other_containers);
-    hosts.are_in_definition(&version.definition["service"])
+        HostNames::declared(&other_key.service, [ServiceView::recorded(other)], other_containers);
+    hosts.are_in_definition(ServiceView::of(&version.definition))
 }
 
 /// Returns true if `on_failure` says `rollback` explicitly.
@@ -178,12 +179,12 @@ pub fn may_use_a_database(
     definition: &Value,
     dependencies: &Graph,
 ) -> bool {
-    let definition = &definition["service"];
+    let definition = ServiceView::of(definition);
     let Ok(neighbours) = scope.cx.clients.observed_containers(&key.project) else {
         return true;
     };
     let needed = dependencies.dependencies_of(key, &[Edge::DependsOn]);
-    let mut variables = definition["environment"].as_object().into_iter().flatten();
+    let mut variables = definition.variables();
     let others = neighbours.into_iter().filter(|other| !other.belongs_to(key));
     // A failed look-up (`ok()` gives `None`) counts as a find.
     variables.any(|(name, _)| is_database_address(name))
@@ -197,7 +198,7 @@ pub fn may_use_a_database(
 /// Fails if the engine does not answer.
 pub fn databases(
     scope: RunScope<'_>,
-    definition: &Value,
+    definition: ServiceView<'_>,
     needed: &Keys,
     others: impl IntoIterator<Item = Container>,
 ) -> Result<Vec<Container>, Problem> {
@@ -238,14 +239,14 @@ impl Versions<'_> {
     /// one of the `failed`. That network can only go back with all its containers.
     fn follows_a_network(&self, all: &[Versions<'_>], failed: &BTreeSet<ServiceKey>) -> bool {
         // The networks of this compose service whose settings differ between the two versions.
-        let before = self.old.definition["networks"].as_object().into_iter().flatten();
+        let before = Model::new(&self.old.definition).networks();
         let mut changed = before.filter_map(|(key, old)| {
-            Some((key, self.new.definition["networks"].get(key).filter(|new| *new != old)?))
+            Model::new(&self.new.definition).networks().find(|(it, new)| *it == key && *new != old)
         });
         let others = all.iter().filter(|it| failed.contains(&it.key));
         self.new_image().is_none()
             && changed.any(|(key, new)| {
-                others.clone().any(|it| it.new.definition["networks"][key] == *new)
+                others.clone().any(|it| Model::new(&it.new.definition).network(key) == new)
             })
     }
 
@@ -293,18 +294,17 @@ impl Versions<'_> {
     /// namespace of `other`, mounts the same changed file, or took a port, a name, an address or
     /// data from it.
     fn is_bound_to(&self, other: &Versions<'_>) -> bool {
-        let (mine, theirs) = (&self.new.definition["service"], &other.new.definition["service"]);
+        let (mine, theirs) =
+            (ServiceView::of(&self.new.definition), ServiceView::of(&other.new.definition));
         // True if this one joins `other`, as with `network_mode: service:vpn` or `volumes_from`. A
         // mere `restart: true` in `depends_on` shares nothing.
         let joins = sharing::ties(mine).into_iter().any(|tie| match tie.parent {
             _ if tie.shared == Shared::Restarts => false,
             Parent::Service(name) => other.key == ServiceKey::new(&self.key.project, &name),
-            Parent::Container(name) => {
-                is_name_of(&name, &other.key, theirs["container_name"].as_str())
-            }
+            Parent::Container(name) => is_name_of(&name, &other.key, theirs.container_name()),
         });
         // The ports, name and addresses that `other` had before the change, and has no longer.
-        let given_up = &claims(&other.old.definition["service"]) - &claims(theirs);
+        let given_up = &claims(ServiceView::of(&other.old.definition)) - &claims(theirs);
         joins
             || !claims(mine).is_disjoint(&given_up)
             || self.took_data_from(other)
@@ -354,15 +354,10 @@ fn is_database_address(variable: &str) -> bool {
 
 /// The *claims* of a `definition`, which two containers cannot hold at once: its published ports,
 /// container name and fixed addresses.
-pub fn claims(definition: &Value) -> BTreeSet<&str> {
-    let ports = definition["ports"].as_array().into_iter().flatten().map(|port| &port["published"]);
-    let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
-    let addresses = networks.flat_map(|on| [&on["ipv4_address"], &on["ipv6_address"]]);
-    ports
-        .chain(addresses)
-        .chain([&definition["container_name"]])
-        .filter_map(Value::as_str)
-        .collect()
+pub fn claims(definition: ServiceView<'_>) -> BTreeSet<&str> {
+    let ports = definition.ports().filter_map(PortView::published);
+    let addresses = definition.endpoints().flat_map(|(_, endpoint)| endpoint.ip_addresses());
+    ports.chain(addresses).chain(definition.container_name()).collect()
 }
 
 #[cfg(test)]

@@ -7,21 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::named::StackSite;
 use renew_core::decide::closure::closure;
 use renew_core::decide::plan::ServiceKey;
 use renew_stacks::model::network::hosts::HostNames;
-use renew_stacks::model::network::sites::{labels, named_by};
+use renew_stacks::model::network::sites::named_by;
 use renew_stacks::model::network::traefik::{self, Middleware};
+use renew_stacks::model::views::ServiceView;
 
 /// A compose service of this host.
 pub struct Candidate<'a> {
     /// The service that has it.
     pub service: &'a str,
     pub key: ServiceKey,
-    pub definition: &'a Value,
+    pub definition: ServiceView<'a>,
     /// True if that service is `contained`. It is then nobody's login, and defines none for others.
     pub is_contained: bool,
 }
@@ -101,21 +100,22 @@ impl Logins {
 }
 
 /// Returns true if a compose service defines a middleware that asks a login.
-pub fn defines_login(definition: &Value) -> bool {
-    let mut all = traefik::middlewares(&labels(definition)).into_values();
+pub fn defines_login(definition: ServiceView<'_>) -> bool {
+    let mut all = traefik::middlewares(&definition.labels()).into_values();
     all.any(|middleware| matches!(middleware, Middleware::ForwardAuth(_)))
 }
 
 impl Member {
     fn of(Candidate { service, key, definition, is_contained }: &Candidate<'_>) -> Member {
-        let labels = labels(definition);
+        let labels = definition.labels();
         let names = HostNames::declared(&key.service, [*definition], []);
         let mut hosts = BTreeSet::from_iter(names.iter().map(str::to_ascii_lowercase));
         hosts.insert(format!("{}-{}-1", key.project, key.service.to_ascii_lowercase()));
-        hosts.extend(named_by(key, definition).iter().map(|site| site.host().to_owned()));
+        hosts.extend(named_by(key, *definition).iter().map(|site| site.host().to_owned()));
         let mut uses: BTreeMap<_, BTreeMap<_, BTreeSet<_>>> = BTreeMap::new();
         for router in traefik::routers(key, &labels).values() {
-            for site in router.get("rule").and_then(|it| traefik::sites_in(it)).unwrap_or_default()
+            for site in
+                router.get(traefik::RULE).and_then(|it| traefik::sites_in(it)).unwrap_or_default()
             {
                 let paths = uses.entry(site.host().to_owned()).or_default();
                 let used = paths.entry(site.path().to_owned()).or_default();
@@ -160,7 +160,12 @@ mod tests {
         let candidates = Vec::from_iter(all.iter().map(|(name, definition)| {
             let (service, member) = name.split_once('/').unwrap();
             let key = ServiceKey::new(service, member);
-            Candidate { service, key, definition, is_contained: service == "jail" }
+            Candidate {
+                service,
+                key,
+                definition: ServiceView::new(definition),
+                is_contained: service == "jail",
+            }
         }));
         let (site, servers) = (Site::parse(site).unwrap(), [candidates[0].key.clone()].into());
         let named = StackSite { site, project: "wiki".into(), source: Source::Label, servers };

@@ -5,13 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use renew_core::config::stack_settings::{Block, listed_sites};
 use renew_core::decide::plan::{Lifetime, ServiceKey, StopTool};
 use renew_core::decide::sites::Site;
 use renew_core::state::Record;
-use renew_stacks::model::network::sites::{labels, named_by};
+use renew_stacks::model::network::sites::named_by;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::Stack;
 
 /// A site with the stack that names it.
@@ -36,7 +35,7 @@ pub enum Source {
 /// A compose service that has replicas.
 struct Member<'a> {
     name: &'a String,
-    definition: &'a Value,
+    definition: ServiceView<'a>,
     /// True if it may be a job that ends. An app without a restart policy looks the same.
     may_end: bool,
 }
@@ -45,7 +44,7 @@ struct Member<'a> {
 pub fn of_stacks(stacks: &[Stack], blocks: &[Block]) -> Vec<StackSite> {
     let mut sites = Vec::new();
     for model in stacks.iter().map(Stack::model) {
-        let members = model.services().filter(|(_, it)| model.replicas(it) > 0);
+        let members = model.services().filter(|(_, it)| it.replicas() > 0);
         let members = members.map(|(name, definition)| Member {
             name,
             definition,
@@ -63,7 +62,7 @@ pub fn of_release(record: &Record) -> Vec<StackSite> {
         let members = recorded.services.iter().filter(|(_, it)| it.replicas > 0);
         let members = members.map(|(name, it)| Member {
             name,
-            definition: &it.definition["service"],
+            definition: ServiceView::recorded(it),
             may_end: it.completed,
         });
         sites.extend(of_project(project, members.collect(), &record.settings.latest));
@@ -80,7 +79,7 @@ pub fn by_name(record: &Record) -> BTreeMap<String, StackSite> {
 pub fn is_under_sablier(record: &Record, named: &StackSite) -> bool {
     let mut members = record.services().filter(|(key, _)| key.project == named.project);
     members
-        .any(|(_, it)| StopTool::of(&labels(&it.definition["service"])) == Some(StopTool::Sablier))
+        .any(|(_, it)| StopTool::of(&ServiceView::recorded(it).labels()) == Some(StopTool::Sablier))
 }
 
 /// Returns true if a person has stopped a part of the stack of a site.
@@ -112,7 +111,7 @@ fn of_project(project: &str, mut members: Vec<Member<'_>>, blocks: &[Block]) -> 
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -123,7 +122,7 @@ mod tests {
             let block = Block { settings, only_for: only_for.map(|it| [it.to_owned()].into()) };
             let sites = of_project(
                 "shop",
-                vec![Member { name: &web, definition: &declared, may_end: true }],
+                vec![Member { name: &web, definition: ServiceView::new(&declared), may_end: true }],
                 &[block],
             );
             Vec::from_iter(sites.iter().map(|it| it.site.to_string())).join(" ")

@@ -5,7 +5,7 @@ use renew_base::problem::{Cause, Problem};
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::plan::ServiceKey;
-use renew_stacks::model::network::{sites, traefik};
+use renew_stacks::model::network::traefik;
 use renew_stacks::stack::Stack;
 
 /// Returns a warning for each such router of the selected compose services. The engine is asked
@@ -20,9 +20,9 @@ pub fn clashes(
 ) -> Result<Vec<Problem>, Problem> {
     let mut own = Vec::new();
     for model in stacks.iter().map(Stack::model) {
-        for (name, declared) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
+        for (name, declared) in model.services().filter(|(_, it)| it.replicas() > 0) {
             let key = ServiceKey::new(model.project(), name);
-            let routers = traefik::routers(&key, &sites::labels(declared));
+            let routers = traefik::routers(&key, &declared.labels());
             own.extend(
                 routers.into_iter().filter(|_| is_selected(&key)).map(|it| (key.clone(), it)),
             );

@@ -113,7 +113,7 @@ pub fn caches(stacks: &[Stack]) -> Keys {
     let mut found = Keys::new();
     for model in stacks.iter().map(Stack::model) {
         for (name, declared) in model.services() {
-            let program = declared["entrypoint"][0].as_str().or(declared["command"][0].as_str());
+            let program = declared.programs().next();
             if is_cache(&model.image(name, declared), program.unwrap_or_default()) {
                 found.insert(ServiceKey::new(model.project(), name));
             }

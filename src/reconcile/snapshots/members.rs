@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
-use serde_json::Value;
 
 use super::places::folder_of;
 use super::users::Users;
@@ -24,10 +23,11 @@ use renew_core::decide::snapshots::{DataTies, Member, Reach, Role};
 use renew_core::decide::waves::Condition;
 use renew_core::state::Record;
 use renew_core::state::snapshots::Writers;
+use renew_stacks::model::Model;
 use renew_stacks::model::network::hosts::HostNames;
-use renew_stacks::model::network::{sites, traefik};
+use renew_stacks::model::network::traefik;
 use renew_stacks::model::storage::data::{Data, is_anonymous, reaches, written_by};
-use renew_stacks::model::{Model, hooks};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stacks, declared};
 
 /// The compose services of a service, as a run has them.
@@ -61,8 +61,7 @@ impl Members<'_> {
         for key in &self.keys {
             let mut member = Member { writes: self.writes(key, places)?, ..Member::default() };
             if let Some((stack, definition)) = declared(&self.stacks.list, key) {
-                let needed = definition["depends_on"].as_object().into_iter().flatten();
-                let needed = needed.map(|(it, _)| ServiceKey::new(&key.project, it));
+                let needed = definition.dependencies().map(|it| ServiceKey::new(&key.project, it));
                 graph.add(key, Edge::DependsOn, needed);
                 member.role = self.role(stack.model(), key, definition);
                 member.reach = reach(stack.model(), key, definition, &open_networks);
@@ -106,8 +105,7 @@ impl Members<'_> {
         let (all, mut found) =
             (self.observation.containers.iter().chain(&self.observation.outgoing), Vec::new());
         for container in all.filter(|container| keys.contains(&container.key())) {
-            let has_hook =
-                self.definitions(&container.key()).any(|it| !hooks::pre_start(it).is_empty());
+            let has_hook = self.definitions(&container.key()).any(|it| !it.pre_start().is_empty());
             // A container that somebody has removed counts as having run, since nothing is known of
             // it.
             if self.engine.inspect(&container.id)?.is_none_or(|seen| {
@@ -120,8 +118,11 @@ impl Members<'_> {
     }
 
     /// The declared and the recorded definition of a compose service.
-    pub(super) fn definitions(&self, key: &ServiceKey) -> impl Iterator<Item = &Value> + use<'_> {
-        let recorded = self.observation.record.service(key).map(|it| &it.definition["service"]);
+    pub(super) fn definitions(
+        &self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = ServiceView<'_>> + use<'_> {
+        let recorded = self.observation.record.service(key).map(ServiceView::recorded);
         declared(&self.stacks.list, key).map(|(_, it)| it).into_iter().chain(recorded)
     }
 
@@ -175,17 +176,12 @@ impl Members<'_> {
 
     /// Classifies a compose service. A `Job` is a one-shot that has completed before or that others
     /// wait for. A `Proxy` is known by the name of its image, and keeps running during a snapshot.
-    fn role(&self, model: Model<'_>, key: &ServiceKey, definition: &Value) -> Role {
+    fn role(&self, model: Model<'_>, key: &ServiceKey, definition: ServiceView<'_>) -> Role {
         let past = self.observation.record.service(key);
         let awaits = |on: &BTreeMap<_, _>| on.get(&key.service) == Some(&Condition::Completed);
         if past.is_some_and(|past| past.completed) || model.depends_on().values().any(awaits) {
             Role::Job
-        } else if definition["image"]
-            .as_str()
-            .into_iter()
-            .chain(past.map(|it| &*it.image))
-            .any(is_proxy)
-        {
+        } else if definition.image().into_iter().chain(past.map(|it| &*it.image)).any(is_proxy) {
             Role::Proxy
         } else {
             Role::Ordinary
@@ -207,23 +203,22 @@ pub fn is_of_release(record: &Record, container: &Container) -> bool {
 fn reach(
     model: Model<'_>,
     key: &ServiceKey,
-    definition: &Value,
+    definition: ServiceView<'_>,
     open_networks: &BTreeSet<String>,
 ) -> Option<Reach> {
-    let mode = definition["network_mode"].as_str().unwrap_or_default();
+    let mode = definition.network_mode().unwrap_or_default();
     // The network may not exist yet, so its driver is also read from the compose file.
     let is_in_lan = |name: &String| {
-        let mut all =
-            model.section("networks").filter(|(it, _)| model.real_name("networks", it) == *name);
-        all.any(|(_, it)| it["driver"] == "macvlan" || it["driver"] == "ipvlan")
+        let mut all = model.networks().filter(|(it, _)| model.network_name(it) == *name);
+        all.any(|(_, it)| matches!(it.driver(), Some("macvlan" | "ipvlan")))
     };
     let mut networks = model.networks_of(&key.service);
     networks.extend((!["", "none", "bridge"].contains(&mode)).then(|| mode.to_owned()));
-    let labels = sites::labels(definition);
+    let labels = definition.labels();
     // Labels for Traefik or Caddy make a proxy send requests to it.
     let is_routed =
         traefik::is_addressed(&labels) || labels.keys().any(|it| it.starts_with("caddy"));
-    if definition["ports"].as_array().is_some_and(|ports| !ports.is_empty()) {
+    if definition.has_ports() {
         Some(Reach::Port)
     } else if mode == "host" {
         Some(Reach::HostNetwork)

@@ -25,6 +25,7 @@ use renew_core::decide::snapshots::databases::{Host, is_cache, is_database, is_s
 use renew_core::decide::snapshots::writers::OutsideTie;
 use renew_core::decide::snapshots::{DataGroup, DataTies, Method, databases};
 use renew_stacks::model::storage::data::written_by;
+use renew_stacks::model::views::ServiceView;
 
 /// The surroundings of one group.
 pub struct Outside<'a> {
@@ -99,11 +100,10 @@ impl Outside<'_> {
     /// The variables of the declared and the running version of a compose service. The containers
     /// are inspected because only they show the variables that the image sets.
     fn variables(&self, key: &ServiceKey) -> Result<BTreeSet<(String, String)>, Problem> {
-        let declared =
-            self.all_members.definitions(key).filter_map(|it| it["environment"].as_object());
+        let declared = self.all_members.definitions(key).flat_map(ServiceView::variables);
         let mut all = BTreeSet::new();
-        for (name, value) in declared.flatten() {
-            all.extend(value.as_str().map(|value| (name.clone(), value.to_owned())));
+        for (name, value) in declared {
+            all.extend(value.map(|value| (name.clone(), value.to_owned())));
         }
         for container in self.all_members.observation.containers_of(key) {
             let seen = self.all_members.engine.inspect(&container.id)?;
@@ -142,7 +142,7 @@ impl Outside<'_> {
             // container.
             Host::Local => {
                 let mut modes =
-                    self.all_members.definitions(key).filter_map(|it| it["network_mode"].as_str());
+                    self.all_members.definitions(key).filter_map(ServiceView::network_mode);
                 modes.any(|mode| match mode.strip_prefix("container:") {
                     Some(name) => self.is_outside(key, &Host::Named(name.to_lowercase())),
                     None => mode == "host",
@@ -167,8 +167,8 @@ impl Outside<'_> {
         let mut names = Vec::from_iter(self.all_members.host_names(key).iter().map(str::to_owned));
         let definitions =
             self.all_members.keys.iter().flat_map(|it| self.all_members.definitions(it));
-        let links = definitions.filter_map(|it| it["links"].as_array()).flatten();
-        let links = links.filter_map(|link| link.as_str()?.split_once(':'));
+        let links = definitions.flat_map(ServiceView::links);
+        let links = links.filter_map(|link| link.split_once(':'));
         names.extend(links.filter(|(to, _)| *to == key.service).map(|(_, alias)| alias.to_owned()));
         // A name may have a network as its domain, as in `db.shop_default`.
         let mut domains = vec![String::new()];

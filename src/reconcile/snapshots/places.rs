@@ -211,7 +211,7 @@ struct Searched<'a> {
 impl Searched<'_> {
     /// Finds the mounts for the key or name of a volume, or for a path from the project directory.
     fn by_name(&self, entry: &str) -> Vec<(Data, ServiceKey)> {
-        let volume = self.model.real_name("volumes", entry);
+        let volume = self.model.volume_name(entry);
         self.mounts(|_, data| match data {
             Data::Volume(name) => [&*volume, entry].contains(&name.as_str()),
             Data::Path(path) => *path == normal(&self.folder.join(entry)),
@@ -262,8 +262,8 @@ impl Searched<'_> {
 pub fn entry_of(data: &Data, model: Model<'_>, folder: &Path) -> String {
     match data {
         Data::Volume(name) => {
-            let mut keys = model.section("volumes").map(|(key, _)| key);
-            keys.find(|key| model.real_name("volumes", key) == *name).unwrap_or(name).clone()
+            let mut keys = model.volumes().map(|(key, _)| key);
+            keys.find(|key| model.volume_name(key) == *name).unwrap_or(name).clone()
         }
         Data::Path(path) => {
             let inside = path.strip_prefix(folder).or_else(|_| path.strip_prefix(real(folder)));

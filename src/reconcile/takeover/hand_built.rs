@@ -30,6 +30,9 @@ use renew_stacks::source::target::may_deploy;
 use renew_stacks::stack::Stacks;
 use renew_stacks::stack::builds::{Source, Sources};
 
+/// The label with which compose notes the project of an image that it has built.
+const PROJECT: &str = "com.docker.compose.project";
+
 /// For each image name that the stacks build, records the image that has this name, unless the
 /// record knows its build already.
 ///
@@ -129,10 +132,7 @@ fn is_news(
         // instance of the stack, in another project, may build other code under the same name.
         (None, Builder::Renew) => {
             !released_ids.is_empty()
-                && image
-                    .labels
-                    .get("com.docker.compose.project")
-                    .is_none_or(|it| *it == source.key.project)
+                && image.labels.get(PROJECT).is_none_or(|it| *it == source.key.project)
         }
     })
 }

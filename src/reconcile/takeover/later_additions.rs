@@ -21,6 +21,7 @@ use renew_core::state::containers::stopped_orphans;
 use renew_core::state::{OrderStage, Record};
 use renew_stacks::model::Model;
 use renew_stacks::model::storage::data::{is_anonymous, reaches, written_by};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::Stack;
 
 /// Selects the `found` compose services of a `stack` that are taken over. A rollback that is under
@@ -139,7 +140,7 @@ impl StepBack<'_> {
             self.earlier.services().filter(|(key, _)| self.later.service(key).is_none());
         returning
             .flat_map(|(_, past)| {
-                reaches(Model::new(&past.definition), &past.definition["service"])
+                reaches(Model::new(&past.definition), ServiceView::recorded(past))
             })
             .any(|data| written_data.contains(&data))
     }

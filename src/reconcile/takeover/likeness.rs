@@ -15,7 +15,8 @@ use renew_clients::docker::engine::Inspected;
 use renew_stacks::model::network::ports::published;
 use renew_stacks::model::storage::opened;
 use renew_stacks::model::variables::plain;
-use renew_stacks::model::{likeness, values};
+use renew_stacks::model::views::ServiceView;
+use renew_stacks::model::{edit, likeness, values};
 
 /// Returns true if `origin` declares the compose service, and neither the containers' settings nor
 /// their list of compose files contradicts it.
@@ -33,7 +34,7 @@ pub fn resembles(origin: &Origin, unrecorded: &Unrecorded) -> bool {
 pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unrecorded) -> String {
     // Compare the variables, ports, configs and secrets first. The full settings are compared only
     // if these agree, and if they were read at all.
-    let mut visible = visible_difference(&definition["service"], &unrecorded.first);
+    let mut visible = visible_difference(ServiceView::of(definition), &unrecorded.first);
     visible.extend(origin.other_files(unrecorded));
     let Some(full_settings) = unrecorded.full_settings.as_ref().filter(|_| visible.is_empty())
     else {
@@ -77,10 +78,10 @@ pub fn describe_origin(
 
 /// The keys of the declared variables and ports in which a container differs. This comparison is
 /// valid whichever tool created the container, and in whichever directory.
-fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<String> {
+fn visible_difference(declared: ServiceView<'_>, container: &Inspected) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
-    for (name, value) in declared["environment"].as_object().into_iter().flatten() {
-        let Some(value) = value.as_str() else { continue };
+    for (name, value) in declared.variables() {
+        let Some(value) = value else { continue };
         if !container.env.0.contains(&format!("{name}={}", plain(value))) {
             keys.insert(format!("environment.{name}"));
         }
@@ -88,7 +89,7 @@ fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<Strin
     let published: BTreeSet<u16> = published(declared).collect();
     let has: BTreeSet<u16> = container.ports.iter().map(|port| port.number).collect();
     // The engine keeps the ports that compose names, even where it does not publish them.
-    if published != has && declared["network_mode"] != "host" {
+    if published != has && !declared.is_on_host_network() {
         keys.insert("ports".to_owned());
     }
     keys
@@ -99,17 +100,11 @@ fn visible_difference(declared: &Value, container: &Inspected) -> BTreeSet<Strin
 /// them renew could not recreate the container.
 pub fn as_decrypted(declared: &Value, container: &Inspected) -> Option<Value> {
     values::encrypted(declared).first()?;
-    let mut definition = declared.clone();
-    let environment = definition.pointer_mut("/service/environment")?.as_object_mut()?;
+
     // Each encrypted variable, and each in which sops keeps its metadata, gets the container's
     // value. It is dropped if the container lacks it.
-    environment.retain(|name, value| {
-        if !is_metadata(name) && value.as_str().and_then(|it| ciphertexts(it).next()).is_none() {
-            return true;
-        }
-        let mut set = container.env.0.iter().filter_map(|one| one.split_once('='));
-        let found = set.find(|(key, _)| key == name);
-        found.map(|(_, had)| *value = had.replace('$', "$$").into()).is_some()
-    });
-    visible_difference(&definition["service"], container).is_empty().then_some(definition)
+    let definition = edit::with_variables_of(declared, &container.env.0, |name, value| {
+        is_metadata(name) || value.is_some_and(|it| ciphertexts(it).next().is_some())
+    })?;
+    visible_difference(ServiceView::of(&definition), container).is_empty().then_some(definition)
 }

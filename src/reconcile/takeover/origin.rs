@@ -8,10 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::context::Context;
-use crate::observe::definition::{Hashes, hashes_of, join};
+use crate::observe::definition::{Hashes, hashes_of};
 use crate::observe::read_back;
 use renew_base::problem::Problem;
 use renew_clients::docker::compose::{Scope, UNVERSIONED};
@@ -22,7 +22,7 @@ use renew_core::decide::plan::{Changes, DesiredStack, Join, Shared};
 use renew_core::state::Resolved;
 use renew_stacks::model::complete::complete;
 use renew_stacks::model::storage::opened;
-use renew_stacks::model::variables;
+use renew_stacks::model::{edit, variables};
 use renew_stacks::resolve::env_file::Env;
 use renew_stacks::resolve::plain_files::PlainFiles;
 use renew_stacks::resolve::spec::DEADLINE;
@@ -154,14 +154,10 @@ impl Origin {
         // (`opened`) files and their image references.
         let mut model = stack.resolved.model.clone();
         for unrecorded in all_unrecorded {
-            join(&mut model, &unrecorded.name, &unrecorded.joins);
-            let Some(service) = model["services"].get_mut(&unrecorded.name) else { continue };
-            let mut definition = json!({ "service": service.take() });
-            opened::take_from_mounts(&mut definition, unrecorded.mounts());
-            *service = definition["service"].take();
-            let image = service.get_mut("image");
-            if let Some(image) = image.filter(|_| !unrecorded.first.image_ref.is_empty()) {
-                *image = unrecorded.first.image_ref.replace('$', "$$").into();
+            edit::join(&mut model, &unrecorded.name, &unrecorded.joins);
+            edit::take_plain_texts(&mut model, &unrecorded.name, unrecorded.mounts());
+            if !unrecorded.first.image_ref.is_empty() {
+                edit::replace_image(&mut model, &unrecorded.name, &unrecorded.first.image_ref);
             }
         }
         // Compose by hand mounts the encrypted files instead of their plain text, so that variant

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::variables::plain;
+use crate::model::views::ServiceView;
 use renew_base::maps::IntoMap;
 use renew_base::sys::disk::path::normal;
 use renew_core::decide::plan::Builder;
@@ -20,14 +21,16 @@ pub const CONTEXT: &str = "context";
 pub const DOCKERFILE: &str = "dockerfile";
 /// The name of the part that excludes files for this Dockerfile alone.
 pub const OWN_IGNORE: &str = "dockerfile.dockerignore";
+/// The name of the part that excludes files for the whole context.
+pub const CONTEXT_IGNORE: &str = "dockerignore";
 /// The key of a Dockerfile that stands in the section.
-pub const INLINE: &str = "dockerfile_inline";
+pub(crate) const INLINE: &str = "dockerfile_inline";
 /// The key of the other contexts. Their parts are named `additional_contexts.NAME`.
 pub const MORE_CONTEXTS: &str = "additional_contexts";
 
 /// A resolved `build:` section.
 #[derive(Clone, Copy)]
-pub struct Section<'m>(pub &'m Value);
+pub struct Section<'m>(pub(crate) &'m Value);
 
 /// The one from whom the image of a `build:` section comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,17 +57,16 @@ impl<'m> Section<'m> {
     /// Returns the `build:` section of a compose service, unless the image is pulled in spite of
     /// it. That is so if the compose service has an image name and an explicit `pull_policy` that
     /// pulls.
-    pub fn of(service: &'m Value) -> Option<Section<'m>> {
-        let policy = service["pull_policy"].as_str().unwrap_or_default();
-        let is_pulled = service["image"].is_string() && !["", "never", "build"].contains(&policy);
-        (service["build"].is_object() && !is_pulled).then_some(Section(&service["build"]))
+    pub fn of(service: ServiceView<'m>) -> Option<Section<'m>> {
+        let policy = service.pull_policy().unwrap_or_default();
+        let is_pulled = service.image().is_some() && !["", "never", "build"].contains(&policy);
+        (service.0["build"].is_object() && !is_pulled).then_some(Section(&service.0["build"]))
     }
 
     /// Returns true if the files say that a compose service is to be built: it has no `image:`, or
     /// must not be pulled.
-    pub fn is_only_source_of(service: &Value) -> bool {
-        !service["image"].is_string()
-            || matches!(service["pull_policy"].as_str(), Some("build" | "never"))
+    pub fn is_only_source_of(service: ServiceView<'_>) -> bool {
+        service.image().is_none() || matches!(service.pull_policy(), Some("build" | "never"))
     }
 
     /// The main context.

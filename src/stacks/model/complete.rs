@@ -31,7 +31,7 @@ pub fn complete(
         hooks::inherit(service, &image);
     }
     if model["models"].is_null()
-        && Model::new(model).services().any(|(_, it)| !it["models"].is_null())
+        && Model::new(model).services().any(|(_, it)| !it.0["models"].is_null())
     {
         model["models"] = compose.section(scope, "models", deadline)?;
     }

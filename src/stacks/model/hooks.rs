@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use crate::model::views::ServiceView;
+
 /// The keys that `model_of_one` leaves out. The first three name other services or models, and
 /// matter only when the container is created. `pre_start` is replaced by the caller's hooks. A
 /// failure of `pre_stop` would prevent a restart, and is likely in a container that has lost its
@@ -17,23 +19,13 @@ const LEFT_OUT: [&str; 5] = ["links", "volumes_from", "models", "pre_start", "pr
 /// The name of one container of each compose service of a project.
 pub type ContainerNames = BTreeMap<String, String>;
 
-/// Returns true if compose runs a hook when it starts a container of the service.
-pub fn run_at_start(service: &Value) -> bool {
-    ["pre_start", "post_start"].iter().any(|key| service.get(*key).is_some())
-}
-
-/// The `pre_start` hooks of a service, in their order.
-pub fn pre_start(service: &Value) -> &[Value] {
-    service["pre_start"].as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
 /// Removes from the `pre_start` hooks what compose has copied into them from their service: the
 /// `image`, and from compose 5.6 on most of the other keys.
 ///
 /// Compose copies these keys again whenever it reads the model. Without the copies, the hooks
 /// therefore follow the service to another image, another network or a decrypted value.
 pub fn inherit(service: &mut Value, image: &str) {
-    if pre_start(service).is_empty() {
+    if ServiceView(service).pre_start().is_empty() {
         return;
     }
     let parent = service.clone();
@@ -114,7 +106,8 @@ fn refer_to_containers(keys: &mut Map<String, Value>, containers: &ContainerName
 mod tests {
     use serde_json::json;
 
-    use super::{inherit, model_of_one, run_at_start};
+    use super::{inherit, model_of_one};
+    use crate::model::views::ServiceView;
 
     #[test]
     fn a_model_of_one_has_its_post_start_and_names_no_other_service() {
@@ -123,7 +116,10 @@ mod tests {
             "pre_start": hook, "post_start": hook, "pre_stop": hook, "links": ["db"],
             "volumes_from": ["db"], "network_mode": "service:vpn", "ipc": "service:db",
         });
-        assert!(run_at_start(&service) && !run_at_start(&json!({ "pre_stop": hook })));
+        assert!(
+            ServiceView::new(&service).has_start_hooks()
+                && !ServiceView::new(&json!({ "pre_stop": hook })).has_start_hooks()
+        );
         let definition = json!({ "service": service, "volumes": volumes });
         let containers = ["vpn", "db"].map(|it| (it.to_owned(), format!("p-{it}-1"))).into();
         let web = json!({

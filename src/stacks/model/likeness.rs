@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::dollars::plain;
+use crate::model::views::ServiceView;
 use renew_clients::docker::engine::Shown;
 use sides::{Sides, entries, words};
 
@@ -108,8 +109,8 @@ const NOT_COMPARED: &[&str] = &[
 
 /// Returns false for a compose service to which `up` adds mounts or variables that no definition
 /// shows.
-pub fn is_comparable(service: &Value) -> bool {
-    service["use_api_socket"].is_null() && service["models"].is_null()
+pub fn is_comparable(service: ServiceView<'_>) -> bool {
+    service.0["use_api_socket"].is_null() && service.0["models"].is_null()
 }
 
 /// Lists the keys in which a container differs from a `definition`. A key that is in neither

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Model, hooks, referred};
+use super::{Model, referred};
 use renew_core::decide::closure::closure;
 
 impl Model<'_> {
@@ -19,7 +19,7 @@ impl Model<'_> {
         for section in ["networks", "volumes"] {
             let named = names.iter().filter_map(|name| self.service(name));
             let used: BTreeSet<String> =
-                named.flat_map(|service| referred(&service[section])).collect();
+                named.flat_map(|service| referred(&service.0[section])).collect();
             if let Some(all) = model.get_mut(section).and_then(Value::as_object_mut) {
                 all.retain(|key, _| used.contains(key));
             }
@@ -35,8 +35,7 @@ impl Model<'_> {
     /// Returns the transitive dependencies of the named services, excluding those services.
     pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
         let mut found = closure(names.iter().map(|name| (*name).to_owned()), |name| {
-            let on = self.service(name).and_then(|service| service["depends_on"].as_object());
-            let needed = on.into_iter().flat_map(|on| on.keys());
+            let needed = self.service(name).unwrap_or_default().dependencies();
             needed.filter(|other| self.service(other).is_some()).cloned()
         });
         found.retain(|name| !names.contains(&name.as_str()));
@@ -47,12 +46,9 @@ impl Model<'_> {
     /// to run hooks, and to copy in configs and secrets that are not files.
     pub fn is_simply_started(&self, name: &str) -> bool {
         let Some(service) = self.service(name) else { return false };
-        let is_provided = ["provider", "models"].iter().any(|key| service.get(*key).is_some());
-        let needs_copy = ["configs", "secrets"].into_iter().any(|section| {
-            let mut used = referred(&service[section]).into_iter();
-            used.any(|source| self.top(section, &source)["file"].is_null())
-        });
-        !needs_copy && !is_provided && !hooks::run_at_start(service)
+        let is_provided = ["provider", "models"].iter().any(|key| service.0.get(*key).is_some());
+        let needs_copy = self.files_of(service).iter().any(|it| it.0["file"].is_null());
+        !needs_copy && !is_provided && !service.has_start_hooks()
     }
 }
 

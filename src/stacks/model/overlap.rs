@@ -15,6 +15,7 @@ use super::network::{addresses, hosts};
 use super::storage::mounts::clean;
 use super::variables::plain;
 use super::{Model, sharing};
+use crate::model::views::{MountKind, MountView, PortView, ServiceView};
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::Image;
 use renew_core::config::DataSharing;
@@ -100,14 +101,12 @@ pub fn obstacle(
 /// Finds a label of Traefik that differs between the new containers and the `old` ones. Traefik
 /// drops a route that two containers define differently.
 pub fn changed_route(
-    declared: &Value,
+    declared: ServiceView<'_>,
     image: Option<&Image>,
     old: &BTreeMap<String, String>,
 ) -> Option<StopsFirst> {
     let mut new = image.map(|image| image.labels.clone()).unwrap_or_default();
-    for (label, value) in declared["labels"].as_object().into_iter().flatten() {
-        new.insert(plain(label), plain(value.as_str().unwrap_or_default()));
-    }
+    new.extend(declared.labels().into_iter().map(|(label, value)| (plain(&label), value)));
     let mut changed = new.keys().chain(old.keys()).filter(|it| new.get(*it) != old.get(*it));
     let label = changed.find(|label| label.to_ascii_lowercase().starts_with("traefik."))?;
     Some(StopsFirst::TraefikLabel(label.clone()))
@@ -117,13 +116,13 @@ fn entries(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn fixed_port(declared: &Value) -> Option<StopsFirst> {
-    let mut published = entries(&declared["ports"]).filter_map(|port| port["published"].as_str());
+fn fixed_port(declared: ServiceView<'_>) -> Option<StopsFirst> {
+    let mut published = declared.ports().filter_map(PortView::published);
     published.find(|port| !["", "0"].contains(port)).map(|port| StopsFirst::Port(port.to_owned()))
 }
 
-fn namespace(model: Model<'_>, name: &str, declared: &Value) -> Option<StopsFirst> {
-    if let Some(key) = NAMESPACES.into_iter().find(|key| declared[key] == "host") {
+fn namespace(model: Model<'_>, name: &str, declared: ServiceView<'_>) -> Option<StopsFirst> {
+    if let Some(key) = NAMESPACES.into_iter().find(|key| declared.0[key] == "host") {
         return Some(StopsFirst::HostNamespace(key));
     }
     // A tie is what a compose service shares with another container, its parent. It counts if
@@ -140,47 +139,47 @@ fn namespace(model: Model<'_>, name: &str, declared: &Value) -> Option<StopsFirs
     is_shared.then_some(StopsFirst::SharedNamespace)
 }
 
-fn has_device(declared: &Value) -> bool {
-    let reserved = &declared["deploy"]["resources"]["reservations"]["devices"];
-    let lists =
-        [&declared["devices"], &declared["gpus"], &declared["device_cgroup_rules"], reserved];
+fn has_device(declared: ServiceView<'_>) -> bool {
+    let lists = [&declared.0["devices"], &declared.0["gpus"], &declared.0["device_cgroup_rules"]];
     // `/dev/null` is the usual way to blank a file of the image.
     let is_device = |path: &str| Path::new(path).starts_with("/dev") && path != "/dev/null";
-    declared["privileged"] == true
-        || declared["runtime"].as_str().is_some_and(|it| it.contains("nvidia") || it == "amd")
+    declared.0["privileged"] == true
+        || declared.runtime().is_some_and(|it| it.contains("nvidia") || it == "amd")
         || lists.iter().any(|list| entries(list).next().is_some())
-        || entries(&declared["volumes"]).any(|it| it["source"].as_str().is_some_and(is_device))
+        || declared.reserved_devices().next().is_some()
+        || declared.mounts().any(|it| it.source().is_some_and(is_device))
 }
 
 /// Finds an anonymous volume, declared or from the image's `VOLUME`. The new container would get an
 /// empty one.
 fn anonymous_volume(
     model: Model<'_>,
-    declared: &Value,
+    declared: ServiceView<'_>,
     image: Option<&Image>,
 ) -> Option<StopsFirst> {
     let mounts = model.mounts(declared).declared;
-    let is_anonymous =
-        |it: &&Value| it["type"] == "volume" && it["source"].as_str().is_none_or(str::is_empty);
-    let own = entries(&declared["volumes"]).filter(is_anonymous).map(target);
+    let is_anonymous = |it: &MountView<'_>| {
+        it.kind() == MountKind::Volume && it.source().is_none_or(str::is_empty)
+    };
+    let own = declared.mounts().filter(is_anonymous).map(target);
     let of_image = image.into_iter().flat_map(|image| &image.volumes).map(|path| clean(path));
     let path = own.chain(of_image.filter(|path| !mounts.contains_key(path))).next()?;
     Some(StopsFirst::AnonymousVolume(path))
 }
 
-fn writable_mount(declared: &Value) -> Option<StopsFirst> {
-    let is_private = |mount: &Value| mount["type"] == "tmpfs" || mount["type"] == "image";
-    let writable =
-        entries(&declared["volumes"]).find(|it| it["read_only"] != true && !is_private(it));
+fn writable_mount(declared: ServiceView<'_>) -> Option<StopsFirst> {
+    let is_private =
+        |mount: MountView<'_>| matches!(mount.kind(), MountKind::Other("tmpfs") | MountKind::Image);
+    let writable = declared.mounts().find(|it| !it.is_read_only() && !is_private(*it));
     writable.map(|mount| StopsFirst::WritableMount(target(mount)))
 }
 
-fn target(mount: &Value) -> String {
-    clean(&plain(mount["target"].as_str().unwrap_or_default()))
+fn target(mount: MountView<'_>) -> String {
+    clean(&plain(mount.target().unwrap_or_default()))
 }
 
-fn has_health_check(declared: &Value, image: Option<&Image>) -> bool {
-    let check = &declared["healthcheck"];
+fn has_health_check(declared: ServiceView<'_>, image: Option<&Image>) -> bool {
+    let check = &declared.0["healthcheck"];
     match check["test"][0].as_str() {
         _ if check["disable"] == true => false,
         Some(kind) => kind != "NONE",
@@ -190,24 +189,28 @@ fn has_health_check(declared: &Value, image: Option<&Image>) -> bool {
 
 /// Finds a host name that the health check calls and that both versions have. The old container
 /// could answer such a call, and a broken new container would pass as healthy.
-fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<StopsFirst> {
+fn check_by_name(
+    name: &str,
+    declared: ServiceView<'_>,
+    image: Option<&Image>,
+) -> Option<StopsFirst> {
     let mut words: Vec<&str> =
-        entries(&declared["healthcheck"]["test"]).filter_map(Value::as_str).collect();
+        entries(&declared.0["healthcheck"]["test"]).filter_map(Value::as_str).collect();
     if let Some(check) = image.and_then(|it| it.healthcheck.as_ref()).filter(|_| words.is_empty()) {
         words.extend(check.command.iter().map(String::as_str));
     }
     // The first word is `CMD` or `CMD-SHELL`. Variables are filled in, since one may hold the host.
     let mut command = plain(&words.get(1..)?.join(" "));
     // In reverse, so that `$HOST_URL` is replaced before `$HOST`.
-    for (variable, value) in declared["environment"].as_object().into_iter().flatten().rev() {
-        let value = value.as_str().filter(|it| !it.contains('$')).unwrap_or_default();
+    for (variable, value) in declared.variables().rev() {
+        let value = value.filter(|it| !it.contains('$')).unwrap_or_default();
         command = command
             .replace(&format!("${{{variable}}}"), value)
             .replace(&format!("${variable}"), value);
     }
     // The `hostname` is harmless, since inside a container it leads to that container itself.
-    let aliases = hosts::aliases(declared).filter(|alias| declared["hostname"] != *alias);
-    let mut shared = [name].into_iter().chain(declared["container_name"].as_str()).chain(aliases);
+    let aliases = declared.aliases().filter(|alias| declared.hostname() != Some(alias));
+    let mut shared = [name].into_iter().chain(declared.container_name()).chain(aliases);
     shared
         .find(|host| hosts::connects_to(&command, host))
         .map(|host| StopsFirst::CheckByName(host.to_owned()))
@@ -216,7 +219,7 @@ fn check_by_name(name: &str, declared: &Value, image: Option<&Image>) -> Option<
 /// Warns of each compose service that depends on `name` with `restart: true`. It is recreated after
 /// each overlap, so requests through it fail in spite of `start_first`.
 pub fn restarted_with(model: Model<'_>, name: &str) -> Vec<Problem> {
-    let restarted = model.services().filter(|(_, it)| it["depends_on"][name]["restart"] == true);
+    let restarted = model.services().filter(|(_, it)| it.0["depends_on"][name]["restart"] == true);
     let warnings = restarted.map(|(other, _)| {
         let message = format!(
             "{other} has `restart: true` for {name}, and is recreated after each overlap; \
@@ -238,6 +241,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{DataSharing, Model, changed_route, obstacle};
+    use crate::model::views::ServiceView;
 
     fn found(mut web: Value, other: &Value, sharing: DataSharing) -> String {
         if web.get("healthcheck").is_none() {
@@ -312,14 +316,14 @@ mod tests {
             (json!({ "traefik.a": "$$1", "Traefik.b": "" }), true),
             (json!({}), true),
         ] {
-            let changed = changed_route(&json!({ "labels": labels }), None, &old);
+            let changed = changed_route(ServiceView::new(&json!({ "labels": labels })), None, &old);
             assert_eq!(changed.is_some(), is_changed, "{labels}");
         }
     }
 
     #[test]
     fn the_runtime_of_a_gpu_is_a_device() {
-        assert!(super::has_device(&serde_json::json!({ "runtime": "nvidia" })));
-        assert!(!super::has_device(&serde_json::json!({ "runtime": "runsc" })));
+        assert!(super::has_device(ServiceView::new(&serde_json::json!({ "runtime": "nvidia" }))));
+        assert!(!super::has_device(ServiceView::new(&serde_json::json!({ "runtime": "runsc" }))));
     }
 }

@@ -20,6 +20,7 @@ use renew_base::sys::container::Access;
 use renew_core::config::value::choice::{Thing, Whole};
 use renew_core::config::value::privilege::Ask;
 
+use crate::model::views::ServiceView;
 use tables::{
     DEFAULT_CAPABILITIES, HARMLESS, HOOK_KEYS, LOG_DRIVERS, NAMESPACED_SYSCTLS, SAFE_SECURITY_OPTS,
     SECTIONS,
@@ -41,7 +42,7 @@ pub fn asks(model: Model<'_>, name: &str) -> BTreeSet<Ask> {
             asks.add(Thing::Key, key);
         }
     }
-    for (key, value) in model.service(name).into_iter().flat_map(members) {
+    for (key, value) in members(model.service(name).unwrap_or_default().0) {
         asks.service_key(key, value, model);
     }
     asks.0
@@ -59,14 +60,14 @@ pub fn all_asked_paths(model: Model<'_>) -> impl Iterator<Item = String> {
 
 /// Lists the host paths that a compose service mounts: binds, volumes backed by folders, and the
 /// files of its secrets and configs.
-pub fn mounted_paths(model: Model<'_>, service: &Value) -> Vec<(String, Access)> {
+pub fn mounted_paths(model: Model<'_>, service: ServiceView<'_>) -> Vec<(String, Access)> {
     let (mut read, mut written) = (Asks::default(), Asks::default());
-    for mount in list(&service["volumes"]) {
+    for mount in list(&service.0["volumes"]) {
         let asks = if mount["read_only"] == true { &mut read } else { &mut written };
         asks.mount(mount, model);
     }
     for key in ["secrets", "configs"] {
-        read.service_key(key, &service[key], model);
+        read.service_key(key, &service.0[key], model);
     }
     let read = read.0.into_iter().filter_map(into_path).map(|path| (path, Access::Read));
     let written = written.0.into_iter().filter_map(into_path).map(|path| (path, Access::Write));
@@ -294,7 +295,7 @@ fn names(value: &Value) -> Value {
 }
 
 /// Returns the unescaped paths of a string, an object with a `path`, or a list of either.
-pub fn paths(value: &Value) -> Vec<String> {
+pub(crate) fn paths(value: &Value) -> Vec<String> {
     list(value)
         .flat_map(|entry| if entry.is_object() { paths(&entry["path"]) } else { texts(entry) })
         .collect()

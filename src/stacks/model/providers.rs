@@ -10,7 +10,7 @@ use renew_base::problem::{Cause, Problem};
 /// # Errors
 /// Fails with `unsupported_provider`, naming the first one.
 pub fn refuse_providers(model: Model<'_>) -> Result<(), Problem> {
-    let Some((name, _)) = model.services().find(|(_, service)| service["provider"].is_object())
+    let Some((name, _)) = model.services().find(|(_, service)| service.0["provider"].is_object())
     else {
         return Ok(());
     };

@@ -5,16 +5,15 @@
 //! planner has to recreate `web` too. Compose leaves `service:x` and `container:x` unresolved in
 //! its output, so they are parsed here.
 
-use serde_json::Value;
-
+use crate::model::views::ServiceView;
 use renew_core::decide::plan::{Parent, Shared, Tie};
 
 /// Lists the ties of a service to other containers, with the strongest tie to each parent first.
-pub fn ties(service: &Value) -> Vec<Tie> {
+pub fn ties(service: ServiceView<'_>) -> Vec<Tie> {
     let mut ties = Vec::new();
     for shared in [Shared::Network, Shared::Ipc, Shared::Processes] {
         let Some(key) = shared.mode_key() else { continue };
-        let parent = match service[key].as_str().and_then(|mode| mode.split_once(':')) {
+        let parent = match service.0[key].as_str().and_then(|mode| mode.split_once(':')) {
             Some(("container", name)) => Parent::Container(name.to_owned()),
             Some(("service", name)) => Parent::Service(name.to_owned()),
             _ => continue,
@@ -22,7 +21,7 @@ pub fn ties(service: &Value) -> Vec<Tie> {
         ties.push(Tie { shared, parent });
     }
     ties.extend(volumes_from(service).map(|parent| Tie { shared: Shared::Volumes, parent }));
-    for (name, how) in service["depends_on"].as_object().into_iter().flatten() {
+    for (name, how) in service.0["depends_on"].as_object().into_iter().flatten() {
         let parent = Parent::Service(name.clone());
         // Compose adds `restart: true` for every shared namespace.
         let tied = ties.iter().any(|tie| tie.parent == parent);
@@ -35,7 +34,7 @@ pub fn ties(service: &Value) -> Vec<Tie> {
 
 /// Lists the containers whose namespaces or volumes a service shares by their names. Only those can be of
 /// another stack.
-pub fn named_parents(service: &Value) -> impl Iterator<Item = String> + use<> {
+pub fn named_parents(service: ServiceView<'_>) -> impl Iterator<Item = String> + use<> {
     ties(service).into_iter().filter_map(|tie| match tie.parent {
         Parent::Container(name) => Some(name),
         Parent::Service(_) => None,
@@ -43,9 +42,8 @@ pub fn named_parents(service: &Value) -> impl Iterator<Item = String> + use<> {
 }
 
 /// Parses the entries of `volumes_from`: `x`, `x:ro`, `container:x` or `container:x:ro`.
-pub(super) fn volumes_from(service: &Value) -> impl Iterator<Item = Parent> {
-    let entries = service["volumes_from"].as_array().into_iter().flatten();
-    entries.filter_map(Value::as_str).map(|entry| {
+pub(super) fn volumes_from(service: ServiceView<'_>) -> impl Iterator<Item = Parent> {
+    service.volumes_from().map(|entry| {
         let mut parts = entry.split(':');
         match (parts.next().unwrap_or_default(), parts.next()) {
             ("container", Some(name)) => Parent::Container(name.to_owned()),

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Model, difference};
+use crate::model::views::ServiceView;
 use renew_core::decide::plan::{Lifetime, Parent, Policy, Shared};
 use renew_core::decide::waves::Condition;
 
@@ -22,7 +23,7 @@ fn shop(web: Value) -> Value {
 
 fn definition(web: Value) -> String {
     let whole = shop(web.clone());
-    Model::new(&whole).definition(&web).to_string()
+    Model::new(&whole).definition(ServiceView::new(&web)).to_string()
 }
 
 #[test]
@@ -52,12 +53,16 @@ fn the_definition_omits_fetching_and_ordering_keys() {
 fn the_definition_holds_what_it_refers_to() {
     let web = json!({"networks": {"default": null}, "configs": [{"source": "conf"}]});
     let mut whole = shop(web.clone());
-    let before = Model::new(&whole).definition(&web);
+    let before = Model::new(&whole).definition(ServiceView::new(&web));
     whole["configs"]["conf"]["file"] = json!("/srv/app/web/other");
-    assert_ne!(Model::new(&whole).definition(&web), before);
+    assert_ne!(Model::new(&whole).definition(ServiceView::new(&web)), before);
     whole = shop(web.clone());
     whole["networks"]["other"]["driver"] = json!("macvlan");
-    assert_eq!(Model::new(&whole).definition(&web), before, "a network it is not on");
+    assert_eq!(
+        Model::new(&whole).definition(ServiceView::new(&web)),
+        before,
+        "a network it is not on"
+    );
 }
 
 #[test]
@@ -78,7 +83,7 @@ fn mounted_files_of_the_repository_are_found() {
     assert_eq!(all, ["static", "web/conf", "web/nginx.conf"]);
     let sources = BTreeMap::from([("web/conf".to_owned(), "oid".to_owned())]);
     let top = Path::new("/srv/app");
-    let desired = model.desired("web", &web, Policy::default(), &sources, top);
+    let desired = model.desired("web", ServiceView::new(&web), Policy::default(), &sources, top);
     assert_eq!(desired.files, sources, "untracked data has no object id");
 }
 
@@ -98,13 +103,17 @@ fn lifetime_follows_what_the_file_says() {
     ];
     for (web, expected) in cases {
         let whole = shop(web.clone());
-        assert_eq!(Model::new(&whole).lifetime("web", &web), expected, "{web}");
+        assert_eq!(Model::new(&whole).lifetime("web", ServiceView::new(&web)), expected, "{web}");
     }
     let web = json!({"restart": "always"});
     let mut whole = shop(web.clone());
     whole["services"]["db"]["depends_on"]["web"]["condition"] =
         json!("service_completed_successfully");
-    assert_eq!(Model::new(&whole).lifetime("web", &web), OneShot, "others wait for its end");
+    assert_eq!(
+        Model::new(&whole).lifetime("web", ServiceView::new(&web)),
+        OneShot,
+        "others wait for its end"
+    );
 }
 
 #[test]
@@ -114,7 +123,13 @@ fn topology_and_numbers() {
     let model = Model::new(&whole);
     let topology: Vec<String> = model.topology().into_keys().collect();
     assert_eq!(topology, ["network default", "network other", "volume data"]);
-    let desired = model.desired("web", &web, Policy::default(), &BTreeMap::new(), Path::new("/"));
+    let desired = model.desired(
+        "web",
+        ServiceView::new(&web),
+        Policy::default(),
+        &BTreeMap::new(),
+        Path::new("/"),
+    );
     assert_eq!((desired.replicas, desired.build), (3, true));
     assert_eq!(desired.image, "shop-web");
 }
@@ -130,7 +145,7 @@ fn a_difference_names_keys_and_hides_values() {
 #[test]
 fn resources_shared_from_other_services_are_read_as_written() {
     let ties = |service: Value| -> String {
-        let words = super::sharing::ties(&service).into_iter().map(|tie| {
+        let words = super::sharing::ties(ServiceView::new(&service)).into_iter().map(|tie| {
             let parent = match tie.parent {
                 Parent::Service(name) => name,
                 Parent::Container(name) => format!("@{name}"),
@@ -190,6 +205,9 @@ fn the_images_of_hooks_and_mounts_are_helpers() {
     });
     let whole = json!({"services": {"web": web, "site": {"build": {"context": "."}}}});
     let model = Model::new(&whole);
-    assert_eq!(Vec::from_iter(model.helper_images("web", &web)), ["assets:2", "init:1"]);
-    assert!(model.helper_images("site", &whole["services"]["site"]).is_empty());
+    assert_eq!(
+        Vec::from_iter(model.helper_images("web", ServiceView::new(&web))),
+        ["assets:2", "init:1"]
+    );
+    assert!(model.helper_images("site", ServiceView::new(&whole["services"]["site"])).is_empty());
 }

@@ -6,6 +6,7 @@
 use serde_json::Value;
 
 use super::Model;
+use super::dollars::plain;
 use renew_base::problem::foreign::decrypt::{ciphertexts, is_document};
 
 /// The pointer to the environment in a definition, up to the name of a variable.
@@ -26,6 +27,39 @@ pub fn with_image(mut definition: Value, image: &str) -> Value {
 /// The JSON pointer to the member `key` of the value at `pointer` (RFC 6901).
 pub fn below(pointer: &str, key: &str) -> String {
     format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
+}
+
+/// Returns true if two definitions have the same value at a `pointer`, or both have none.
+pub fn are_same_at(one: &Value, other: &Value, pointer: &str) -> bool {
+    one.pointer(pointer) == other.pointer(pointer)
+}
+
+/// A text of a definition that a container shows too, without escapes.
+pub enum ShownValue {
+    Variable {
+        name: String,
+        value: String,
+    },
+    Label {
+        name: String,
+        value: String,
+    },
+    /// The absolute path at either end of a mount.
+    MountPath(String),
+}
+
+/// The text of a definition at a `pointer`, if the engine shows it for a container.
+pub fn shown_at(definition: &Value, pointer: &str) -> Option<ShownValue> {
+    let value = plain(definition.pointer(pointer)?.as_str()?);
+    let (section, key) = pointer.strip_prefix("/service/")?.split_once('/')?;
+    // Undo the escapes of the JSON pointer.
+    let name = key.replace("~1", "/").replace("~0", "~");
+    match section {
+        "environment" => Some(ShownValue::Variable { name, value }),
+        "labels" => Some(ShownValue::Label { name, value }),
+        "volumes" if value.starts_with('/') => Some(ShownValue::MountPath(value)),
+        _ => None,
+    }
 }
 
 /// Lists the strings of a definition that hold ciphertext of sops, with their pointers. A whole

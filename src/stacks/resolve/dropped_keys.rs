@@ -12,7 +12,7 @@ pub(super) fn names_key(texts: &[String], key: &str) -> bool {
 /// Returns true if the `texts` of the compose files have `label_file`, but the model does not.
 pub(super) fn hides_label_files(texts: &[String], model: Model<'_>) -> bool {
     names_key(texts, "label_file")
-        && model.services().all(|(_, service)| service["label_file"].is_null())
+        && model.services().all(|(_, service)| service.0["label_file"].is_null())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use super::export::Export;
 use super::export::selection::FILE_BYTES_MAX;
 use super::inputs::mounted::in_tree;
 use crate::model::Model;
+use crate::model::build::CONTEXT_IGNORE;
 use crate::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
@@ -41,7 +42,7 @@ pub(super) fn of_model(
         let Some(section) = Section::of(service) else { continue };
         let recipe = Recipe { tags: section.tags().collect(), ..Recipe::default() };
         let mut draft = Draft { git, export, model, recipe };
-        draft.add_settings(section, &service["platform"]);
+        draft.add_settings(section, &service.0["platform"]);
         // Build secrets are no part of the image, but the cached stack depends on whether they are
         // encrypted. The lookup records that dependency, so its result is not needed.
         for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
@@ -128,7 +129,7 @@ impl Draft<'_> {
     fn add_dockerfile(&mut self, section: Section<'_>) -> Result<String, Problem> {
         if let BuildContext::Folder(folder) = section.context() {
             // The file is added on its own, since it may be a link out of the context.
-            self.add_if_committed("dockerignore", &folder.join(".dockerignore"));
+            self.add_if_committed(CONTEXT_IGNORE, &folder.join(".dockerignore"));
         }
         let Some(path) = section.dockerfile() else {
             return Ok(section.inline().unwrap_or_default());

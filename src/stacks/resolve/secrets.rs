@@ -96,8 +96,7 @@ pub fn in_model(
 pub fn places(model: Model<'_>) -> BTreeSet<String> {
     let entries = ["networks", "volumes"].into_iter().flat_map(|section| model.section(section));
     let names = entries.filter_map(|(_, entry)| entry["name"].as_str()).map(plain);
-    let containers =
-        model.services().filter_map(|(_, it)| it["container_name"].as_str()).map(plain);
+    let containers = model.services().filter_map(|(_, it)| it.container_name()).map(plain);
     let all = all_asked_paths(model).chain(names).chain(containers);
     all.filter(|place| secrets::may_show(place)).collect()
 }

@@ -15,6 +15,7 @@ use super::target::{TargetChoice, config_path};
 use super::writable::WritableMounts;
 use crate::model::inside;
 use crate::model::sharing::named_parents;
+use crate::model::views::ServiceView;
 use renew_base::maps::IntoMap;
 use renew_base::sys::disk::fs::real;
 use renew_clients::connections::Clients;
@@ -276,7 +277,7 @@ impl Ownership {
         // Look at the current release, and at the versions that unverified changes are deploying.
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
         for version in record.services().map(|(_, past)| past).chain(begun) {
-            for parent in named_parents(&version.definition["service"]) {
+            for parent in named_parents(ServiceView::recorded(version)) {
                 Arc::make_mut(&mut self.parents)
                     .entry(service.to_owned())
                     .or_default()

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::model::storage::mounts::writable_by;
+use crate::model::views::ServiceView;
 use crate::model::{Model, inside};
 use renew_core::state::Record;
 use renew_core::state::repository::written_files::WrittenFiles;
@@ -36,7 +37,11 @@ impl WritableMounts {
         let begun = record.attempts.values().flat_map(BTreeMap::values).map(|it| &it.goal);
         for version in projects.flat_map(|project| project.services.values()).chain(begun) {
             let definition = &version.definition;
-            self.add(service, writable_by(Model::new(definition), &definition["service"]), top);
+            self.add(
+                service,
+                writable_by(Model::new(definition), ServiceView::of(definition)),
+                top,
+            );
         }
     }
 

@@ -7,10 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use super::{Stack, Stacks};
 use crate::model::build::{Section, Supplier};
+use crate::model::views::ServiceView;
 use renew_base::key_text::KeyText;
 use renew_base::sys::sha256::sha256;
 use renew_clients::docker::reference::is_same_name;
@@ -147,7 +146,7 @@ pub fn supplier(stacks: &Stacks, service: &Service, stack: &Stack, name: &str) -
 
 /// The privilege that a contained service needs if renew would build the image of the `declared`
 /// compose service.
-pub fn asked(service: &Service, name: &str, declared: &Value) -> Option<Ask> {
+pub fn asked(service: &Service, name: &str, declared: ServiceView<'_>) -> Option<Ask> {
     let builder = service.for_compose_service(name).builder;
     Section::of(declared)
         .filter(|_| builder == Some(Builder::Renew))

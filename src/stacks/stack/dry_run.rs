@@ -262,8 +262,9 @@ impl CheckedStack<'_> {
         let is_about = |key: &&str| error.path.starts_with(&format!("{KEY}.{key}"));
         if let Some(key) = ["health", "sites"].into_iter().find(is_about) {
             evidence += &self.model[KEY][key].to_string();
-            evidence
-                .extend(Model::new(&self.model).services().map(|(_, it)| it["ports"].to_string()));
+            evidence.extend(
+                Model::new(&self.model).services().map(|(_, it)| it.0["ports"].to_string()),
+            );
         }
         self.reading.stand_ins.occur_in(&evidence)
     }

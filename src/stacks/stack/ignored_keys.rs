@@ -4,79 +4,71 @@
 //! newer parser, as Debian does with 2.26. A container with `gpus` then starts without its GPU, and
 //! nothing says so.
 
-use serde_json::Value;
-
 use super::Stack;
+use crate::model::views::ServiceView;
 use renew_base::problem::{Cause, Problem};
-
-use crate::model::devices::named_devices;
 
 /// A key, and the first version of compose that acts on it.
 pub struct NewerKey {
     pub name: &'static str,
     since: (u32, u32),
     /// Returns true if a compose service of the stack uses the key.
-    is_in: fn(&Stack, &Value) -> bool,
+    is_in: fn(&Stack, ServiceView<'_>) -> bool,
 }
 
 pub const GPUS: NewerKey =
-    NewerKey { name: "gpus", since: (2, 30), is_in: |_, it| !it["gpus"].is_null() };
+    NewerKey { name: "gpus", since: (2, 30), is_in: |_, it| !it.0["gpus"].is_null() };
 
 pub const CDI_DEVICES: NewerKey = NewerKey {
     name: "a CDI name in devices",
     since: (2, 30),
-    is_in: |_, it| named_devices(it).next().is_some(),
+    is_in: |_, it| it.named_devices().next().is_some(),
 };
 
 const ALL: [NewerKey; 9] = [
     GPUS,
     CDI_DEVICES,
-    NewerKey { name: "post_start", since: (2, 30), is_in: |_, it| !it["post_start"].is_null() },
-    NewerKey { name: "pre_stop", since: (2, 30), is_in: |_, it| !it["pre_stop"].is_null() },
+    NewerKey { name: "post_start", since: (2, 30), is_in: |_, it| !it.0["post_start"].is_null() },
+    NewerKey { name: "pre_stop", since: (2, 30), is_in: |_, it| !it.0["pre_stop"].is_null() },
     NewerKey {
         name: "build.entitlements",
         since: (2, 27),
-        is_in: |_, it| !it["build"]["entitlements"].is_null(),
+        is_in: |_, it| !it.0["build"]["entitlements"].is_null(),
     },
     NewerKey {
         name: "bind.recursive",
         since: (2, 30),
         is_in: |_, it| {
-            let mut mounts = it["volumes"].as_array().into_iter().flatten();
-            mounts.any(|mount| !mount["bind"]["recursive"].is_null())
+            let mut mounts = it.mounts();
+            mounts.any(|mount| !mount.0["bind"]["recursive"].is_null())
         },
     },
     NewerKey {
         name: "driver_opts of its networks",
         since: (2, 27),
-        is_in: |_, it| networks(it).any(|(_, joined)| !joined["driver_opts"].is_null()),
+        is_in: |_, it| it.endpoints().any(|(_, joined)| !joined.0["driver_opts"].is_null()),
     },
     NewerKey {
         name: "gw_priority",
         since: (2, 33),
         // An older compose drops this key from the model, so the text of the files has to tell.
         is_in: |stack, it| {
-            stack.resolved.names_gw_priority && networks(it).any(|(_, joined)| joined.is_object())
+            stack.resolved.names_gw_priority
+                && it.endpoints().any(|(_, joined)| joined.0.is_object())
         },
     },
     NewerKey {
         name: "enable_ipv4",
         since: (2, 33),
         is_in: |stack, it| {
-            networks(it)
-                .any(|(name, _)| stack.model().top("networks", name)["enable_ipv4"] == false)
+            it.endpoints().any(|(name, _)| stack.model().network(name).0["enable_ipv4"] == false)
         },
     },
 ];
 
-/// The networks that a compose service joins, each with its options for that network.
-fn networks(service: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    service["networks"].as_object().into_iter().flatten()
-}
-
 impl NewerKey {
     /// Returns true if a compose service has this key, and its stack's compose does not act on it.
-    pub fn is_ignored(&self, stack: &Stack, service: &Value) -> bool {
+    pub fn is_ignored(&self, stack: &Stack, service: ServiceView<'_>) -> bool {
         stack.compose_is_before(self.since) && (self.is_in)(stack, service)
     }
 

@@ -63,13 +63,13 @@ pub fn obstacle_of_service(service: &Service) -> Option<String> {
 /// and its helper know by name, or with a renew that no later commit could update.
 pub fn loss(stacks: &[Stack]) -> Option<String> {
     let (own, key) = (container::own()?, key()?);
-    let Some((stack, definition)) = declared(stacks, &key) else {
+    let Some((_, definition)) = declared(stacks, &key) else {
         return Some(format!("removes or renames {}", key.service));
     };
-    let replicas = stack.model().replicas(definition);
+    let replicas = definition.replicas();
     let usual_name = format!("{}-{}-1", key.project, key.service);
-    let name = definition["container_name"].as_str().unwrap_or(&usual_name);
-    let restart = definition["restart"].as_str();
+    let name = definition.container_name().unwrap_or(&usual_name);
+    let restart = definition.0["restart"].as_str();
     if replicas != 1 {
         Some(format!("scales {} to {replicas}", key.service))
     } else if name != own.name && own.lifetime != Lifetime::OneCommand {
@@ -77,7 +77,7 @@ pub fn loss(stacks: &[Stack]) -> Option<String> {
     } else if !matches!(restart, Some("always" | "unless-stopped")) {
         Some(format!("takes `restart: unless-stopped` from {}", key.service))
     } else {
-        let lacking = Namespace::ALL.into_iter().find(|it| definition[it.key()] != "host")?;
+        let lacking = Namespace::ALL.into_iter().find(|it| definition.0[it.key()] != "host")?;
         Some(format!("takes `{}` from {}", lacking.line(), key.service))
     }
 }

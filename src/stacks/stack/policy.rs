@@ -5,8 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::Value;
-
+use crate::model::views::ServiceView;
 use crate::source::worktree::Moving;
 use renew_core::config::value::choice;
 use renew_core::config::{ImageCheck, Service};
@@ -35,11 +34,9 @@ pub fn in_mode(mode: choice::Mode, permission: &Changes) -> Changes {
 
 /// Returns the rule for pulling the image of a compose service. It follows `pull_policy`, except
 /// that `image_check: local` never pulls a moved tag.
-pub fn fetch(service: &Service, compose_service: &str, declared: &Value) -> Fetch {
-    let fetch = parse_pull_policy(
-        declared["pull_policy"].as_str(),
-        declared["pull_refresh_after"].as_str(),
-    );
+pub fn fetch(service: &Service, compose_service: &str, declared: ServiceView<'_>) -> Fetch {
+    let fetch =
+        parse_pull_policy(declared.pull_policy(), declared.0["pull_refresh_after"].as_str());
     match service.for_compose_service(compose_service).image_check {
         // `follows` means that the tag is pulled again when the registry has a new image for it.
         ImageCheck::Local if fetch.follows() => Fetch::Missing,

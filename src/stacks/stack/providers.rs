@@ -20,8 +20,8 @@ pub fn made_by(stack: &Stack) -> BTreeSet<String> {
 pub fn containers_of(model: Model<'_>) -> Vec<String> {
     let mut containers = Vec::new();
     for (name, service) in model.services() {
-        for number in 1..=model.replicas(service).min(NUMBERED_MAX) {
-            containers.push(match service["container_name"].as_str() {
+        for number in 1..=service.replicas().min(NUMBERED_MAX) {
+            containers.push(match service.container_name() {
                 // `plain` turns the `$$` of a model back into `$`.
                 Some(fixed) => format!("container {}", plain(fixed)),
                 None => format!("container {}-{name}-{number}", model.project()),
@@ -41,9 +41,9 @@ pub fn taken_by(stack: &Stack) -> BTreeSet<String> {
 fn used_by(stack: &Stack, external: bool) -> BTreeSet<String> {
     let model = stack.model();
     let mut used = BTreeSet::new();
-    for (_, service) in model.services().filter(|(_, service)| model.replicas(service) > 0) {
+    for (_, service) in model.services().filter(|(_, service)| service.replicas() > 0) {
         for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
-            for key in referred(&service[section]) {
+            for key in referred(&service.0[section]) {
                 let is_external = model.top(section, &key)["external"] == true;
                 if is_external == external {
                     used.insert(format!("{kind} {}", model.real_name(section, &key)));

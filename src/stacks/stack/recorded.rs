@@ -74,7 +74,7 @@ impl Stacks {
                     || differs(stack, name, past, &remembered.definition, &past.image);
                 if differs && placed.insert(key) {
                     // Note two things about git's definition before it is overwritten.
-                    let git_volumes = stack.model().service(name).map(|it| it["volumes"].clone());
+                    let git_volumes = stack.model().service(name).map(|it| it.0["volumes"].clone());
                     let is_built = stack.resolved.model["services"][name]["build"].is_object();
                     overlay(&mut stack.resolved.model, name, past, &past.image);
                     if is_built && record.images.pullable(past).is_none() {
@@ -132,7 +132,7 @@ fn differs(
     let model = stack.model();
     let Some(value) = model.service(name) else { return false };
     model.image(name, value) != image
-        || model.replicas(value) != past.replicas
+        || value.replicas() != past.replicas
         || model.definition_hash(value) != recorded_hash
 }
 
@@ -248,6 +248,7 @@ mod tests {
 
     use super::overlay;
     use crate::model::Model;
+    use crate::model::views::ServiceView;
     use renew_core::state::ServiceRecord;
 
     #[test]
@@ -279,7 +280,7 @@ mod tests {
             "networks": { "default": { "name": "p_default" }, "front": { "name": "p_front" } },
         });
         let before = Model::new(&was);
-        let definition = before.definition(&was["services"]["web"]);
+        let definition = before.definition(ServiceView::new(&was["services"]["web"]));
         let image = "web:1".to_owned();
         let record = ServiceRecord {
             image,
@@ -290,8 +291,11 @@ mod tests {
         overlay(&mut now, "web", &record, "web:1");
         let model = Model::new(&now);
         let web = &now["services"]["web"];
-        assert_eq!(model.definition(web), definition, "it means what it meant");
-        assert_eq!((model.image("web", web).as_str(), model.replicas(web)), ("web:1", 2));
+        assert_eq!(model.definition(ServiceView::new(web)), definition, "it means what it meant");
+        assert_eq!(
+            (model.image("web", ServiceView::new(web)).as_str(), ServiceView::new(web).replicas()),
+            ("web:1", 2)
+        );
         assert!(web["depends_on"]["db"].is_object(), "the order is that of the target");
         assert_eq!(now["services"]["db"], json!({ "image": "db:1" }), "others are as declared");
         assert!(now["networks"]["front"].is_object());

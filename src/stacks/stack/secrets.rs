@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Stack;
-use crate::model::storage::opened;
 use crate::model::variables;
+use crate::model::views::FileView;
 use crate::resolve::secrets::of_env_file;
 use crate::resolve::spec::StackSpec;
 use renew_base::secrets::Secrets;
@@ -56,7 +56,7 @@ pub fn of_cache(config: &Config, service: &Service) -> Secrets {
 pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
     let (model, mut secrets) = (&stack.resolved.model, Secrets::default());
     for (_, service) in stack.model().services() {
-        let variables = [&service["environment"], &service["build"]["args"]];
+        let variables = [&service.0["environment"], &service.0["build"]["args"]];
         for (name, value) in variables.into_iter().filter_map(Value::as_object).flatten() {
             secrets.add_variable(name, value.as_str().unwrap_or_default());
         }
@@ -66,7 +66,7 @@ pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
     secrets.join(of_env_file(&read(&stack.folder(read_root).join(".env"))));
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
         for (_, entry) in stack.model().section(section) {
-            let file = opened::path_of(entry).map(PathBuf::from);
+            let file = FileView(entry).given_path().map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
                 // `resolved.opened` has the places of the files that renew has decrypted.
                 Some((opened, _)) if stack.resolved.opened.values().any(|it| it == opened) => {
@@ -130,7 +130,7 @@ fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
         secrets.spare(&folder.to_string_lossy());
     }
     let model = stack.model();
-    let mut images = model.services().filter_map(|(_, service)| service["image"].as_str());
+    let mut images = model.services().filter_map(|(_, service)| service.image());
     // Reading the compose files is needed only if a part of an image name would be hidden.
     if !images.any(|image| tokens(image).any(|token| secrets.has(token))) {
         return;

@@ -340,7 +340,7 @@ fn foreign_port(model: Model<'_>, block: &Block) -> Option<u16> {
     let mut ports = origins.filter(|it| !it.is_of_proxy()).map(|it| it.port());
     ports.find(|port| {
         !model.services().any(|(_, declared)| {
-            declared["network_mode"] == "host" || ports::published(declared).any(|it| it == *port)
+            declared.is_on_host_network() || ports::published(declared).any(|it| it == *port)
         })
     })
 }
@@ -356,13 +356,12 @@ fn is_published(model: Model<'_>, url: &str) -> bool {
         .port_u16()
         .unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
         .to_string();
-    let mut ports = model.services().flat_map(|(_, service)| service["ports"].as_array()).flatten();
+    let mut ports = model.services().flat_map(|(_, service)| service.ports());
     // The port must be published for TCP, on all addresses or on the one in the URL.
     host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
         && ports.any(|port| {
-            port["published"] == wanted
-                && port["protocol"] != "udp"
-                && ["", "0.0.0.0", "::", host]
-                    .contains(&port["host_ip"].as_str().unwrap_or_default())
+            port.published() == Some(&wanted)
+                && port.protocol() != "udp"
+                && ["", "0.0.0.0", "::", host].contains(&port.host_ip().unwrap_or_default())
         })
 }

@@ -147,14 +147,9 @@ pub fn host_paths(
         // Compose has rejected the stack, so parse each file by itself. A mount is then either a
         // mapping with a `source`, or a text such as `./data:/data`.
         for document in scan.scope.files.iter().filter_map(|file| scan.document(file).ok()) {
-            let volumes = Model::new(&document)
-                .services()
-                .filter_map(|(_, it)| it["volumes"].as_array())
-                .flatten();
+            let volumes = Model::new(&document).services().flat_map(|(_, it)| it.mounts());
             let sources = volumes.filter_map(|it| {
-                it["source"]
-                    .as_str()
-                    .or_else(|| it.as_str()?.split_once(':').map(|(source, _)| source))
+                it.source().or_else(|| it.0.as_str()?.split_once(':').map(|(source, _)| source))
             });
             paths.sources.extend(sources.map(|it| scan.scope.directory.join(it)));
         }

@@ -21,6 +21,7 @@ use renew_stacks::model::network::sites::named_by;
 use renew_stacks::model::storage::mounts;
 use renew_stacks::model::storage::private_paths::refuse_private;
 use renew_stacks::model::variables::{for_compose, hidden};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{Model, difference, parse};
 use renew_stacks::resolve::export::links::Links;
 use renew_stacks::resolve::export::needed;
@@ -121,7 +122,7 @@ fn model(input: &[u8]) -> Option<u64> {
     for (name, service) in model.services() {
         let desired = model.desired(name, service, Policy::default(), &BTreeMap::new(), top);
         let ports: Vec<u16> = published(service).collect();
-        let networks = (model.networks_of(name), model.external("networks", service));
+        let networks = (model.networks_of(name), model.external_networks(service));
         let has_fixed_address = fixes_an_address(model, name);
         services.push((desired, ports, networks, has_fixed_address, model.longest_stop(&[name])));
     }
@@ -202,7 +203,7 @@ fn site(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let labels = serde_json::json!({ "traefik.http.routers.a.rule": text, "caddy": text, "caddy.route": text });
     let declared = serde_json::json!({ "labels": labels, "environment": { "VIRTUAL_HOST": text } });
-    let mut sites = named_by(&ServiceKey::new("shop", "web"), &declared);
+    let mut sites = named_by(&ServiceKey::new("shop", "web"), ServiceView::new(&declared));
     sites.extend(Site::parse(&text));
     for url in sites.iter().flat_map(|site| site.origins().into_iter().map(|it| site.url(it))) {
         assert!(url.bytes().all(|byte| byte.is_ascii_graphic()), "{url:?}");

@@ -32,7 +32,7 @@ use renew_clients::docker::engine::{
 };
 use renew_clients::wait::Resumable;
 use renew_core::decide::answers::Phase;
-use renew_stacks::model::hooks;
+use renew_stacks::model::views::ServiceView;
 
 /// The suffix for the name of a hook whose failure was reported. Its container stays for
 /// `docker logs`.
@@ -51,7 +51,7 @@ impl Launcher<'_> {
         aliases: Aliases,
     ) -> Resumable<Option<Launched>> {
         let service = &version.key.service;
-        let all = hooks::pre_start(&version.definition["service"]);
+        let all = ServiceView::of(&version.definition).pre_start();
         for (index, declared) in all.iter().enumerate() {
             let name = hook_name(container, version, index);
             let mut found = self.find_hook(&name)?;

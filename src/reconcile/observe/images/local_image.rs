@@ -8,6 +8,7 @@ use renew_clients::docker::engine::{ImageId, Platform};
 use renew_clients::docker::reference::Reference;
 use renew_core::decide::version::Claims;
 use renew_core::state::{Images, ServiceRecord};
+use renew_stacks::model::views::ServiceView;
 
 /// Parses the `image` of a compose service.
 ///
@@ -76,7 +77,7 @@ pub fn fixed_name(
 
 /// The `platform:` of a recorded compose service.
 pub fn platform_of(past: &ServiceRecord) -> Option<&str> {
-    past.definition["service"]["platform"].as_str()
+    ServiceView::recorded(past).platform()
 }
 
 /// What the image with this id says of its version; nothing if it cannot be inspected.

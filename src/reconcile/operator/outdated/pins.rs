@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use crate::context::Context;
 use renew_base::secrets::{self, hide};
 use renew_base::sys::disk::fs;
@@ -12,10 +10,11 @@ use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_clients::docker::engine::Platform;
 use renew_clients::docker::reference::{Named, Reference};
 use renew_core::config::Service;
-use renew_core::config::stack_settings::{KEY, excluded_from_outdated};
+use renew_core::config::stack_settings::excluded_from_outdated;
 use renew_core::decide::tag_order::Successors;
 use renew_core::decide::version::name_and_tag;
 use renew_core::state::outdated::{TagEntry, TagState};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::secrets::of_service;
 use renew_stacks::stack::{Stack, Stacks};
 
@@ -40,12 +39,12 @@ pub fn of(cx: &Context<'_>, service: &Service) -> Vec<(TagEntry, Option<Pin>)> {
     };
     let mut built = BTreeSet::new();
     for model in stacks.iter().map(Stack::model) {
-        let builders = model.services().filter(|(_, it)| !it["build"].is_null());
+        let builders = model.services().filter(|(_, it)| it.has_build());
         built.extend(builders.map(|(name, it)| model.image(name, it)));
     }
     let mut all = Vec::new();
     for stack in &stacks {
-        let (model, excluded) = (stack.model(), excluded_from_outdated(&stack.resolved.model[KEY]));
+        let (model, excluded) = (stack.model(), excluded_from_outdated(stack.model().settings()));
         let texts = texts_of(cx, stack);
         for (name, declared) in model.services().filter(|(it, _)| !excluded.contains(&it.as_str()))
         {
@@ -88,8 +87,8 @@ fn unknown(service: &Service) -> TagEntry {
 }
 
 /// Fails with the reason why an image cannot be compared.
-fn pin_of(image: &str, stack: &Stack, declared: &Value) -> Result<Pin, &'static str> {
-    if declared["pull_policy"] == "never" {
+fn pin_of(image: &str, stack: &Stack, declared: ServiceView<'_>) -> Result<Pin, &'static str> {
+    if declared.is_never_pulled() {
         return Err("it is never pulled");
     }
     let Ok(Reference::Named(image)) = Reference::parse(image) else {

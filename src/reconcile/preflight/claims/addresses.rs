@@ -70,12 +70,12 @@ fn check_range(
 ) -> Result<Option<Problem>, Problem> {
     let name = candidate.name();
     let found = preflight.network(network)?;
-    let definition = candidate.model().top("networks", key);
+    let definition = candidate.model().network(key);
     let declared = pools(definition);
     // The reserved addresses are those of the existing network, or else the declared ones.
     let pools = found.map_or(&declared, |found| &found.pools);
     // Without a declared subnet the engine chooses one, and allows no fixed address in it.
-    let subnets = if definition["external"] == true { pools } else { &declared };
+    let subnets = if definition.is_external() { pools } else { &declared };
     let subnets: Vec<Cidr> = subnets.iter().filter_map(|pool| pool.subnet).collect();
     if pools.iter().any(|pool| pool.reserved.contains(&address)) {
         return Ok(Some(taken(name, network, &address.to_string(), "the network itself")));

@@ -12,7 +12,7 @@ pub(in crate::preflight) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    let wanted = match candidate.declared["container_name"].as_str() {
+    let wanted = match candidate.declared.container_name() {
         Some(fixed) => plain(fixed),
         // Compose chooses the numbers of further containers itself.
         None if preflight.observation.containers_of(&candidate.key).next().is_some() => {

@@ -63,7 +63,7 @@ fn count_new(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> usize {
         Step::Start => preflight.observation.containers_of(&candidate.key).count(),
         _ => 0,
     };
-    let wanted = candidate.model().replicas(candidate.declared);
+    let wanted = candidate.declared.replicas();
     usize::try_from(wanted).unwrap_or(usize::MAX).saturating_sub(n_staying).max(1)
 }
 

@@ -2,8 +2,6 @@
 //! containers that can write it. Docker lets two databases open one folder, so
 //! `run::admit::writers` uses these lookups to make the second one wait. Changes nothing.
 
-use serde_json::Value;
-
 use super::holders::mounting;
 use crate::observe::Observation;
 use crate::observe::orphans::is_stopped_orphan;
@@ -14,13 +12,14 @@ use renew_core::decide::plan::ServiceKey;
 use renew_core::state::{ServiceRecord, StateDir};
 use renew_stacks::model::Model;
 use renew_stacks::model::storage::data::{Data, reaches, written_by};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::own;
 
 /// The data of a `definition` that no container of the compose service has now.
 pub fn unmounted(
     key: &ServiceKey,
     model: Model<'_>,
-    definition: &Value,
+    definition: ServiceView<'_>,
     observation: &Observation,
 ) -> Vec<Data> {
     // renew's own mounts only show it the host.
@@ -38,7 +37,7 @@ pub fn unmounted(
 pub fn new_to(
     key: &ServiceKey,
     model: Model<'_>,
-    definition: &Value,
+    definition: ServiceView<'_>,
     observation: &Observation,
 ) -> Vec<Data> {
     let wrote = observation.record.service(key).map(written_in).unwrap_or_default();
@@ -49,7 +48,7 @@ pub fn new_to(
 
 /// The data that a recorded compose service can write.
 pub fn written_in(past: &ServiceRecord) -> Vec<Data> {
-    reaches(Model::new(&past.definition), &past.definition["service"])
+    reaches(Model::new(&past.definition), ServiceView::recorded(past))
 }
 
 /// Lists the compose containers that can write some of this `data` or a folder around it, each with

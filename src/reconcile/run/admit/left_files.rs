@@ -15,7 +15,7 @@ use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem};
 use renew_clients::git::objects::tracked;
 use renew_core::decide::plan::Action;
-use renew_stacks::model::storage::opened::path_of;
+use renew_stacks::model::views::{MountKind, MountView, ServiceView};
 use renew_stacks::stack::{Stack, declared};
 
 /// Finds the `actions` that would create the first containers in the new folder, if one of them
@@ -58,12 +58,13 @@ pub fn blocked(scope: RunScope<'_>, plan: &Plan, actions: &[&Action]) -> Result<
 /// Lists the files that the compose service would read in the stack's folder, and that neither git
 /// nor the host has there. The paths are relative to that folder. Writable mounts are left to the
 /// data guard, which refuses a change that would leave data behind.
-fn lacking(stack: &Stack, service: &serde_json::Value, top: &Path) -> Vec<(PathBuf, Cause)> {
+fn lacking(stack: &Stack, service: ServiceView<'_>, top: &Path) -> Vec<(PathBuf, Cause)> {
     let folder = stack.folder(top);
-    let mounts = service["volumes"].as_array().into_iter().flatten();
-    let binds = mounts.filter(|it| it["type"] == "bind" && it["read_only"] == true);
+    let binds = service.mounts().filter(|it| it.kind() == MountKind::Bind && it.is_read_only());
     let mut files = vec![(folder.join(".env"), Cause::ComposeEnvFile)];
-    files.extend(binds.filter_map(path_of).map(|path| (path.into(), Cause::MountMissing)));
+    files.extend(
+        binds.filter_map(MountView::given_path).map(|path| (path.into(), Cause::MountMissing)),
+    );
 
     // A file that the commit brings is not missing, even if the working tree lacks it so far.
     let comes = |path: &Path| {

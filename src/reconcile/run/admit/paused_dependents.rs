@@ -14,6 +14,7 @@ use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::plan::{Action, Parent, Step};
 use renew_stacks::model::sharing::ties;
+use renew_stacks::model::views::ServiceView;
 
 /// Finds the `actions` that would take a namespace from a running container of a paused service. A
 /// repair, such as replacing an unhealthy container, goes ahead.
@@ -51,7 +52,7 @@ fn runs_within(scope: RunScope<'_>, service: &str, parent: &Container) -> Result
     let parent = Parent::Container(parent.name.clone());
     // The record (the service's state file) has each compose service as it was deployed.
     for (key, recorded) in scope.cx.state.record(service)?.services() {
-        if ties(&recorded.definition["service"])
+        if ties(ServiceView::recorded(recorded))
             .iter()
             .any(|it| it.shared.is_namespace() && it.parent == parent)
         {

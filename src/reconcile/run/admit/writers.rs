@@ -476,8 +476,7 @@ impl Search<'_> {
 /// Returns true if some `stacks` give a compose service containers that write this `data`.
 fn has_data(stacks: &[Stack], key: &ServiceKey, data: &Data) -> bool {
     declared(stacks, key).is_some_and(|(stack, definition)| {
-        stack.model().replicas(definition) > 0
-            && keeps(stack.model(), definition, &Claim::Data(data.clone()))
+        definition.replicas() > 0 && keeps(stack.model(), definition, &Claim::Data(data.clone()))
     })
 }
 

@@ -66,7 +66,7 @@ pub fn choose(
 pub fn ignored_orders(plan: &Plan) -> impl Iterator<Item = String> {
     let services = plan.target.stacks.list.iter().flat_map(|stack| stack.model().services());
     services.filter_map(|(name, declared)| {
-        let order = declared["deploy"]["update_config"]["order"].as_str()?;
+        let order = declared.update_order()?;
         Some(format!(
             "{name} has deploy.update_config.order: {order}, which compose ignores; \
              update_order in renew.json chooses the order"

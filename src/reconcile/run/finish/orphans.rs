@@ -21,6 +21,7 @@ use renew_core::state::containers::stopped_orphans;
 use renew_core::state::containers::stopped_orphans::Stage;
 use renew_core::state::runs::compared::remove_orphan;
 use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::model::views::ServiceView;
 
 /// Returns true if an action is about an orphan whose containers stay: the run has only stopped
 /// them, or had nothing to do.
@@ -108,7 +109,7 @@ pub fn forget_former(
             restore_policy(
                 scope.cx.clients.engine()?,
                 &container.id,
-                &recorded.definition["service"],
+                ServiceView::recorded(recorded),
             )?;
             stopped_orphans::forget(state, &container.id.0)?;
         }

@@ -343,6 +343,5 @@ fn gets_other_image(
         return Ok(false);
     }
     let tagged = scope.cx.clients.observed_image(&parse(&recorded.image)?)?;
-    Ok(stack.model().fetches_at_start(service)
-        || tagged.is_none_or(|image| image.id.0 != recorded.image_id))
+    Ok(service.fetches_at_start() || tagged.is_none_or(|image| image.id.0 != recorded.image_id))
 }

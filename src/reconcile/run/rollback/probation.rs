@@ -54,6 +54,7 @@ use renew_core::state::repository::torn_files;
 use renew_core::state::{Forward, Probation, Quarantine, Record, Release, ServiceRecord, releases};
 use renew_stacks::model::Model;
 use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::own;
 
 /// The compose services that have failed on probation, each with a cause and a message.
@@ -359,10 +360,10 @@ impl Review<'_> {
     fn neighbours(&self, key: &ServiceKey, seen: &Inspected) -> Result<Neighbours, Problem> {
         let RunScope { cx, .. } = self.scope;
         let changed: Vec<ServiceKey> = self.probation.keys().collect();
-        let definition = self.record.service(key).map(|own| &own.definition["service"]);
+        let definition = self.record.service(key).map(ServiceView::recorded);
         // True if the failing compose service uses the other one as a host, as in `DB_HOST=db`.
         let is_named = |other: &ServiceKey, known: Option<&ServiceRecord>| {
-            let theirs = known.map(|known| &known.definition["service"]);
+            let theirs = known.map(ServiceView::recorded);
             let hosts = HostNames::declared(&other.service, theirs, []);
             definition.is_some_and(|own| hosts.are_in_definition(own))
         };

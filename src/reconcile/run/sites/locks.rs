@@ -12,11 +12,11 @@ use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::sites::{Lock, Locks};
 use renew_core::state::record::sites::AnsweredSite;
 use renew_stacks::model::network::gates::{Labels, Way};
-use renew_stacks::model::network::sites::labels;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::Stack;
 
 /// The compose services of one version of a service, with their definitions.
-type Version<'a> = Vec<(ServiceKey, &'a Value)>;
+type Version<'a> = Vec<(ServiceKey, ServiceView<'a>)>;
 
 /// The locks that the target of a `plan` adds to a site which has answered `before` it. The
 /// definitions of the release are `released`.
@@ -32,18 +32,19 @@ pub fn added(
     named: &StackSite,
     before: &AnsweredSite,
 ) -> Result<Locks, Problem> {
-    let old = Version::from_iter(released.iter().map(|(key, it)| (key.clone(), it)));
+    let old =
+        Version::from_iter(released.iter().map(|(key, it)| (key.clone(), ServiceView::of(it))));
     let new = version_of(&plan.target.effective_stacks().list);
     let is_own = |key: &ServiceKey| old.iter().chain(&new).any(|(own, _)| own == key);
     let foreign = proxies.servers_of(named).filter(|it| !is_own(&it.key()));
     let foreign = Vec::from_iter(foreign.map(|it| (it.key(), it.labels.clone())));
     let way = |version: &Version<'_>, outside: &[Labels]| {
-        let own = Vec::from_iter(version.iter().map(|(key, it)| (key.clone(), labels(it))));
+        let own = Vec::from_iter(version.iter().map(|(key, it)| (key.clone(), it.labels())));
         // Another compose service may have had the site before.
         let servers = own.iter().filter(|(key, _)| key.project == named.project).chain(&foreign);
         let all = own.iter().chain(&foreign).map(|(_, labels)| labels).chain(outside);
         let proxy = version.iter().filter(|(key, _)| *key == before.proxy);
-        let options = Vec::from_iter(proxy.flat_map(|(_, it)| options_of(it)));
+        let options = Vec::from_iter(proxy.flat_map(|(_, it)| options_of(*it)));
         Way::to(
             &named.site,
             &Vec::from_iter(servers.cloned()),
@@ -55,7 +56,7 @@ pub fn added(
     // Only then is it worth a list of the host, and resolving the other stacks.
     if way(&new, &[]).has_new_undefined(&way(&old, &[])) {
         for (_, stacks) in in_git.all_stacks(scope) {
-            outside.extend(version_of(stacks).into_iter().map(|(_, it)| labels(it)));
+            outside.extend(version_of(stacks).into_iter().map(|(_, it)| it.labels()));
         }
         let containers = scope.cx.clients.engine()?.running_containers()?.into_iter();
         outside.extend(containers.filter(|it| !is_own(&it.key())).map(|it| it.labels));
@@ -84,10 +85,7 @@ fn version_of(stacks: &[Stack]) -> Version<'_> {
 }
 
 /// The arguments of a compose service, and its variables in the form `NAME=value`.
-fn options_of(definition: &Value) -> Vec<String> {
-    let lines = ["entrypoint", "command"].map(|key| definition[key].as_array());
-    let arguments = lines.into_iter().flatten().flatten().filter_map(Value::as_str);
-    let variables = definition["environment"].as_object().into_iter().flatten();
-    let variables = variables.filter_map(|(name, it)| Some(format!("{name}={}", it.as_str()?)));
-    arguments.map(str::to_owned).chain(variables).collect()
+fn options_of(definition: ServiceView<'_>) -> Vec<String> {
+    let variables = definition.variables().filter_map(|(name, it)| Some(format!("{name}={}", it?)));
+    definition.arguments().map(str::to_owned).chain(variables).collect()
 }

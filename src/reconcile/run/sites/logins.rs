@@ -6,8 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::others::{self, OthersInGit};
 use crate::run::behind::behind;
 use crate::run::plan::Plan;
@@ -19,15 +17,15 @@ use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::state::Record;
 use renew_core::state::record::sites::Login;
-use renew_stacks::model::network::sites::labels;
 use renew_stacks::model::network::traefik;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, declared};
 
 /// The logins among the releases of all services.
 pub fn released(scope: RunScope<'_>, own_record: &Record) -> Logins {
     // Most hosts have no login, and a search of the records is much cheaper than to parse them.
     let state = &scope.cx.state;
-    if !own_record.services().any(|(_, it)| defines_login(&it.definition["service"]))
+    if !own_record.services().any(|(_, it)| defines_login(ServiceView::recorded(it)))
         && !others::all(scope)
             .any(|other| state.record_mentions(other.name.as_str(), "forwardauth"))
     {
@@ -41,7 +39,7 @@ pub fn released(scope: RunScope<'_>, own_record: &Record) -> Logins {
     {
         let members = record.services().filter(|(_, it)| it.replicas > 0);
         candidates
-            .extend(members.map(|(key, it)| candidate(service, key, &it.definition["service"])));
+            .extend(members.map(|(key, it)| candidate(service, key, ServiceView::recorded(it))));
     }
     Logins::among(&candidates)
 }
@@ -68,7 +66,7 @@ pub fn arriving(
 ) -> Vec<Login> {
     let own = &plan.target.effective_stacks().list;
     let has_more = |key: &ServiceKey| {
-        let old = record.service(key).map(|it| used_by(key, &it.definition["service"]));
+        let old = record.service(key).map(|it| used_by(key, ServiceView::recorded(it)));
         let new = declared(own, key).map(|(_, it)| used_by(key, it));
         !new.unwrap_or_default().is_subset(&old.unwrap_or_default())
     };
@@ -91,11 +89,15 @@ pub fn arriving(
     Logins::among(&candidates).of(named).into_iter().map(login).collect()
 }
 
-fn used_by(key: &ServiceKey, definition: &Value) -> BTreeSet<String> {
-    traefik::routers(key, &labels(definition)).values().flat_map(traefik::middlewares_of).collect()
+fn used_by(key: &ServiceKey, definition: ServiceView<'_>) -> BTreeSet<String> {
+    traefik::routers(key, &definition.labels()).values().flat_map(traefik::middlewares_of).collect()
 }
 
-fn candidate<'a>(service: &'a Service, key: ServiceKey, definition: &'a Value) -> Candidate<'a> {
+fn candidate<'a>(
+    service: &'a Service,
+    key: ServiceKey,
+    definition: ServiceView<'a>,
+) -> Candidate<'a> {
     let is_contained = service.contained.is_some();
     Candidate { service: service.name.as_str(), key, definition, is_contained }
 }

@@ -17,6 +17,7 @@ use renew_core::decide::sites::Site;
 use renew_core::state::Record;
 use renew_core::state::runs::compared::Compared;
 use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, Stacks};
 
 /// What the target commit declares for other services, by name; `None` if it does not resolve.
@@ -108,7 +109,7 @@ pub fn owner_of<'a>(scope: RunScope<'a>, key: &ServiceKey) -> Option<(&'a Servic
 /// Returns true if the release in a `record` names one of these `hosts`, which are outside it. Many
 /// stacks have a `db`, and each means its own.
 pub fn names_outside(record: &Record, mut hosts: HostNames) -> bool {
-    let definitions = || record.services().map(|(key, it)| (key, &it.definition["service"]));
+    let definitions = || record.services().map(|(key, it)| (key, ServiceView::recorded(it)));
     for (key, definition) in definitions() {
         hosts = hosts.without(&HostNames::declared(&key.service, [definition], []));
     }

@@ -161,7 +161,7 @@ impl LeftVolume {
 fn heirs_in(stacks: &[Stack], record: &Record, containers: &[Container]) -> Vec<Heir> {
     let mut heirs = Vec::new();
     for model in stacks.iter().map(Stack::model) {
-        for (name, definition) in model.services().filter(|(_, it)| model.replicas(it) > 0) {
+        for (name, definition) in model.services().filter(|(_, it)| it.replicas() > 0) {
             let key = ServiceKey::new(model.project(), name);
             if record.service(&key).is_none() && !containers.iter().any(|it| it.belongs_to(&key)) {
                 let repository = repository_of(&model.image(name, definition));

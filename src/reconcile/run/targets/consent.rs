@@ -26,6 +26,8 @@ use renew_core::config::stack_settings::IdList;
 use renew_core::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
 use renew_core::state::Record;
 use renew_core::state::record::consent::{Consent, ConsentRequest, GivenConsent};
+use renew_stacks::model::Model;
+use renew_stacks::model::views::{MountKind, ServiceView};
 use renew_stacks::stack::declared;
 
 /// Brings the consents of a `record` in step with git, and notes what a commit could still accept.
@@ -176,12 +178,14 @@ fn is_edited(at: &Versions<'_>, key: &ServiceKey, target: &str) -> bool {
 }
 
 /// The type and source of a mount in a `definition`, with the name of its volume.
-fn source_at<'d>(definition: &'d Value, target: &str) -> Option<[&'d Value; 3]> {
-    let mut mounts = definition["service"]["volumes"].as_array()?.iter();
-    let mount =
-        mounts.find(|it| it["target"].as_str().map(Path::new) == Some(Path::new(target)))?;
-    let volume = &definition["volumes"][mount["source"].as_str().unwrap_or_default()];
-    Some([&mount["type"], &mount["source"], &volume["name"]])
+fn source_at<'d>(
+    definition: &'d Value,
+    target: &str,
+) -> Option<(MountKind<'d>, Option<&'d str>, Option<&'d str>)> {
+    let mut mounts = ServiceView::of(definition).mounts();
+    let mount = mounts.find(|it| it.target().map(Path::new) == Some(Path::new(target)))?;
+    let volume = Model::new(definition).volume(mount.source().unwrap_or_default());
+    Some((mount.kind(), mount.source(), volume.name()))
 }
 
 /// Makes the request that offers `id`. Returns `None` if git has no compose file in which the ID

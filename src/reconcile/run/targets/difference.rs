@@ -5,15 +5,13 @@
 //! changes. A rotated password may go ahead on the old image while a new image waits or is
 //! quarantined.
 
-use serde_json::Value;
-
 use crate::run::scope::RunScope;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
 use renew_core::decide::quarantine::Difference;
 use renew_core::state::{Record, ServiceRecord};
-use renew_stacks::model::inside;
 use renew_stacks::model::storage::opened;
+use renew_stacks::model::{Model, edit, inside};
 use renew_stacks::stack::{Stacks, declared};
 
 /// Selects the `keys` for which git declares another image reference, definition or number of
@@ -55,8 +53,8 @@ pub fn of(
 
     // Collect the repository's files that hold secrets: those under `secrets:`, and the encrypted
     // ones that renew decrypts (`opened`). New content in these is only a new value.
-    let secrets = definition["secrets"].as_object().into_iter().flatten();
-    let secret_files = secrets.filter_map(|(_, it)| it["file"].as_str().map(str::to_owned));
+    let secrets = Model::new(&definition).secrets();
+    let secret_files = secrets.filter_map(|it| it.file().map(str::to_owned));
     let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
     let secret_files = Vec::from_iter(secret_files.filter_map(|path| inside(&path, scope.top())));
     let mut changed_files =
@@ -64,7 +62,8 @@ pub fn of(
 
     if recorded.replicas != desired.replicas
         || changed_files.any(|(path, _)| !secret_files.contains(path))
-        || is_redefined && without_values(&recorded.definition) != without_values(&definition)
+        || is_redefined
+            && edit::without_values(&recorded.definition) != edit::without_values(&definition)
     {
         return Difference::Other;
     }
@@ -76,17 +75,4 @@ pub fn of(
     } else {
         Difference::Nothing
     }
-}
-
-/// A definition in which variables and secrets have only their names.
-fn without_values(definition: &Value) -> Value {
-    let mut bare = definition.clone();
-    for pointer in ["/service/environment", "/secrets"] {
-        if let Some(Value::Object(entries)) = bare.pointer_mut(pointer) {
-            entries.values_mut().for_each(|value| *value = Value::Null);
-        }
-    }
-    // Also drop the paths of decrypted files, which belong to the values.
-    opened::forget(&mut bare);
-    bare
 }

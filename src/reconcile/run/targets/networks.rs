@@ -10,7 +10,8 @@ use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::Container;
 use renew_core::decide::plan::{Danger, Desired, ServiceKey};
-use renew_stacks::model::difference;
+use renew_stacks::model::views::NetworkView;
+use renew_stacks::model::{Model, network_difference};
 use renew_stacks::stack::Stacks;
 
 /// For each changed network, the description of its refusal and the details to append.
@@ -31,15 +32,16 @@ impl NetworkFacts {
             for (refusal, name_in_engine) in find_changed(desired, record) {
                 // Compare git's definition of the network with a different one in the record (the
                 // state file), where each deployed compose service has its own copy.
-                let declared = stack.model().top("networks", key_of(&refusal));
+                let declared = stack.model().network(key_of(&refusal));
                 let own = record.services().filter(|(key, _)| key.project == refusal.project);
-                let mut released =
-                    own.map(|(_, recorded)| &recorded.definition["networks"][key_of(&refusal)]);
-                let old = released.find(|it| it.is_object() && *it != declared);
+                let mut released = own.map(|(_, recorded)| {
+                    Model::new(&recorded.definition).network(key_of(&refusal))
+                });
+                let old = released.find(|it| it.has_settings() && *it != declared);
                 let mut facts =
-                    old.map(|old| format!("; it differs in {}", difference(old, declared)));
+                    old.map(|old| format!("; it differs in {}", network_difference(old, declared)));
                 // Find the containers outside this service that are on the existing network.
-                let name = old.and_then(|old| old["name"].as_str()).unwrap_or(name_in_engine);
+                let name = old.and_then(NetworkView::name).unwrap_or(name_in_engine);
                 let mut guests = clients.engine()?.lasting_containers()?;
                 guests.retain(|it| containers.iter().all(|own| own.id != it.id));
                 let guests = stacks_on(name, &guests);

@@ -5,8 +5,6 @@
 //! name has no record, and yet it opens the old data. Approvals compare it with its predecessors,
 //! so that a rename cannot bring in a major version unasked.
 
-use serde_json::Value;
-
 use crate::run::scope::RunScope;
 use crate::run::ties::claims;
 use renew_core::config::discover::name_of;
@@ -17,6 +15,7 @@ use renew_core::state::containers::departed::Departed;
 use renew_core::state::{Record, ServiceRecord};
 use renew_stacks::model::Model;
 use renew_stacks::model::storage::data::{Data, writes};
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stacks, declared};
 
 /// A compose service, in the version that has last run.
@@ -30,7 +29,7 @@ pub struct Predecessor {
 struct Newcomer<'a> {
     key: &'a ServiceKey,
     image: String,
-    definition: &'a Value,
+    definition: ServiceView<'a>,
     /// The volumes and host paths that it can write.
     data: Vec<Data>,
     /// The present name of its service, and that of the folder which it was moved from.
@@ -124,7 +123,7 @@ pub fn renames(
 
 /// The data that a recorded compose service could write.
 pub fn data_of(recorded: &ServiceRecord) -> Vec<Data> {
-    writes(Model::new(&recorded.definition), &recorded.definition["service"])
+    writes(Model::new(&recorded.definition), ServiceView::recorded(recorded))
 }
 
 impl Newcomer<'_> {
@@ -134,7 +133,7 @@ impl Newcomer<'_> {
     fn succeeds(&self, service: &str, key: &ServiceKey, recorded: &ServiceRecord) -> bool {
         let takes_place = key.service == self.key.service
             || self.is_like(recorded)
-            || !claims(self.definition).is_disjoint(&claims(&recorded.definition["service"]));
+            || !claims(self.definition).is_disjoint(&claims(ServiceView::recorded(recorded)));
         self.opens_data_of(recorded)
             || takes_place && self.service_names.iter().any(|name| name == service)
     }

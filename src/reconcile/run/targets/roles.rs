@@ -25,6 +25,7 @@ use renew_clients::docker::engine::{Container, State};
 use renew_core::decide::plan::{Lifetime, ServiceKey};
 use renew_core::state::Record;
 use renew_core::state::containers::health_baseline::Role;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::{Stack, Stacks};
 
 /// Brings the roles in a `record` up to date, and enters the lifetimes that follow into the stacks. This
@@ -147,7 +148,7 @@ fn lifetime_of(
     let is_stated = model.stated_lifetime(name, service).is_some();
     let has_completed = record.service(key).is_some_and(|it| it.completed);
     // A `restart: "no"` under which a server runs does not say that its next version is a job.
-    let released = record.service(key).map(|it| &it.definition["service"]);
+    let released = record.service(key).map(ServiceView::recorded);
     let serves_as_stated = released.and_then(|it| model.stated_lifetime(name, it))
         == Some(Lifetime::Either)
         && containers.iter().any(|it| it.state == State::Running);

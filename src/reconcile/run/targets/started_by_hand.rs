@@ -25,6 +25,7 @@ use renew_core::decide::plan::{
 };
 use renew_core::state::record::pending::PendingChange;
 use renew_core::state::{Attempt, Record};
+use renew_stacks::model::edit;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::stack::declared;
 
@@ -193,7 +194,7 @@ pub fn attempt(
     // No commit has a hotfix's definition. The label makes it differ from git, so that it counts as
     // drift once its image has been verified.
     if definition == Definition::Foreign {
-        goal.definition["service"]["labels"][MADE_BY_HAND] = "true".into();
+        edit::set_label(&mut goal.definition, MADE_BY_HAND, "true");
         goal.definition_sha256 = sha256(&goal.definition.to_string());
     }
     // Take the reference from the container, unless the engine lists an id in its place. It does so

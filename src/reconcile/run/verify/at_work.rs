@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use serde_json::Value;
 
 use super::failure::Failure;
 use super::sites::SiteCheck;
@@ -357,5 +356,5 @@ fn databases(
     let needed = plan.target.graph().dependencies_of(key, DECLARED);
     let definition = declared(&plan.target.effective_stacks().list, key).map(|(_, value)| value);
     let others = around(&scope.cx.clients.engine()?.lasting_containers()?, container, key);
-    ties::databases(scope, definition.unwrap_or(&Value::Null), &needed, others)
+    ties::databases(scope, definition.unwrap_or_default(), &needed, others)
 }

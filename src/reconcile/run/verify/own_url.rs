@@ -431,9 +431,9 @@ fn seems_proxy(plan: &Plan, container: &Container) -> bool {
     let Some((_, definition)) = declared(&plan.target.stacks.list, &container.key()) else {
         return false;
     };
-    let programs = [&definition["image"], &definition["entrypoint"][0], &definition["command"][0]];
+
     let name = container.compose_service.as_str();
-    let texts = programs.into_iter().filter_map(|it| it.as_str()).chain([name]);
+    let texts = definition.image().into_iter().chain(definition.programs()).chain([name]);
     name.contains("proxy") || !proxy_programs::mentioned_in(texts).is_empty()
 }
 
@@ -472,7 +472,7 @@ fn running_dependents<'c>(
             && applied.ran_before.contains(&other.id)
             && other.created <= replacement.created;
         let depends_on_it =
-            other.project == key.project && definition["depends_on"].get(&key.service).is_some();
+            other.project == key.project && definition.dependencies().any(|it| *it == key.service);
         // The definition of a database may have the name of its client as a user name. That is no
         // host name, so what the replaced compose service needs itself is left out.
         let names_it_as_host =

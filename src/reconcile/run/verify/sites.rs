@@ -37,6 +37,7 @@ use renew_core::state::Record;
 use renew_core::state::record::sites::{AnsweredSite, SitesBefore};
 use renew_core::state::sites::KnownSites;
 use renew_stacks::model::network::sites::route_labels_that_differ;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::stack::declared;
 use suspects::{Suspects, joining};
 use watched::{OwedBy, Watched};
@@ -96,7 +97,7 @@ impl SiteCheck {
         let front = Keys::from_iter(open.iter().flat_map(Watched::front));
         let mut versions =
             front.intersection(changed).filter_map(|key| old_and_new(plan, record, key));
-        let is_relabelled = versions.any(|(old, new)| old["labels"] != new["labels"]);
+        let is_relabelled = versions.any(|(old, new)| !old.is_labelled_like(new));
         let not_before = if applied.tried.iter().any(|action| action.step == Step::Signal) {
             now + RELOAD_TIME
         } else if is_relabelled {
@@ -106,7 +107,7 @@ impl SiteCheck {
         };
         let released = record.services().filter(|_| !open.is_empty());
         SiteCheck {
-            released: released.map(|(key, it)| (key, it.definition["service"].clone())).collect(),
+            released: released.map(|(key, it)| (key, it.definition.clone())).collect(),
             open,
             before,
             changed: changed.clone(),
@@ -386,9 +387,9 @@ fn old_and_new<'a>(
     plan: &'a Plan,
     record: &'a Record,
     key: &ServiceKey,
-) -> Option<(&'a Value, &'a Value)> {
+) -> Option<(ServiceView<'a>, ServiceView<'a>)> {
     let (_, new) = declared(&plan.target.effective_stacks().list, key)?;
-    Some((&record.service(key)?.definition["service"], new))
+    Some((ServiceView::recorded(record.service(key)?), new))
 }
 
 /// The compose services whose change an earlier run or a person has made, and this run judges.

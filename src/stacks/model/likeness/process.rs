@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::sides::{Sides, Words, entries, items, text, words};
-use crate::model::restart_policy;
+
 use crate::model::storage::mounts::{clean, seccomp_profile};
+use crate::model::views::ServiceView;
 use renew_base::maps::IntoMap;
 use renew_core::decide::duration::parse_ns;
 
@@ -122,7 +123,7 @@ pub(super) fn restart(it: &Sides<'_>) -> bool {
     let actual = it.host_config("RestartPolicy");
     let name = actual["Name"].as_str().filter(|name| !name.is_empty()).unwrap_or("no");
     let tries = actual["MaximumRetryCount"].as_u64().unwrap_or(0);
-    restart_policy(it.service) == (name.to_owned(), tries)
+    ServiceView(it.service).restart_policy() == (name.to_owned(), tries)
 }
 
 /// Checks only the declared log driver and options, because the engine adds its own defaults.

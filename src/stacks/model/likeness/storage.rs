@@ -13,7 +13,7 @@ use crate::model::storage::data::is_anonymous;
 use crate::model::storage::given_files;
 use crate::model::storage::given_files::Supply;
 use crate::model::storage::mounts::clean;
-use crate::model::storage::opened::path_of;
+use crate::model::views::MountView;
 
 /// Older engines drop the subpath of a volume without a word.
 const API_WITH_SUBPATH: (u32, u32) = (1, 45);
@@ -57,7 +57,7 @@ fn declared_mounts(it: &Sides<'_>) -> BTreeMap<String, Mount> {
         let source = text(&volume["source"]);
         let source = match kind.as_str() {
             // For a file that renew decrypts, the container mounts the plain text.
-            "bind" => path_of(volume).unwrap_or(source),
+            "bind" => MountView(volume).given_path().unwrap_or(source),
             "volume" if source.is_empty() => continue,
             "volume" => text(&it.definition["volumes"][&source]["name"]),
             _ => String::new(),

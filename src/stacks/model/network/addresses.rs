@@ -9,8 +9,9 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
+use crate::model::Model;
 use crate::model::variables::plain;
-use crate::model::{Model, referred};
+use crate::model::views::ServiceView;
 use renew_clients::docker::engine::Network;
 
 /// An address that a container is to have in a network.
@@ -57,23 +58,23 @@ pub fn fixes_an_address(model: Model<'_>, name: &str) -> bool {
 
 /// Lists the fixed addresses of a compose service. Each item has the network's name in the engine,
 /// the network's key in the compose file, and the address.
-pub fn fixed(model: Model<'_>, declared: &Value) -> Vec<(String, String, Address)> {
+pub fn fixed(model: Model<'_>, declared: ServiceView<'_>) -> Vec<(String, String, Address)> {
     let mut all = Vec::new();
     // A service-level MAC address applies to the first network: by priority, then by name.
-    let networks = referred(&declared["networks"]);
+    let networks = declared.network_keys();
     let first = networks
         .iter()
         .rev()
-        .max_by_key(|key| declared["networks"][*key]["priority"].as_i64().unwrap_or(0));
-    if let (Some(key), Some(mac)) = (first, text(&declared["mac_address"])) {
-        all.push((model.real_name("networks", key), key.clone(), Address::Mac(mac)));
+        .max_by_key(|key| declared.0["networks"][*key]["priority"].as_i64().unwrap_or(0));
+    if let (Some(key), Some(mac)) = (first, text(&declared.0["mac_address"])) {
+        all.push((model.network_name(key), key.clone(), Address::Mac(mac)));
     }
     for key in networks {
-        let endpoint = &declared["networks"][&key];
+        let endpoint = &declared.0["networks"][&key];
         let [ipv4, ipv6] = ["ipv4_address", "ipv6_address"]
             .map(|field| text(&endpoint[field])?.parse().ok().map(Address::Ip));
         let mac = text(&endpoint["mac_address"]).map(Address::Mac);
-        let name = model.real_name("networks", &key);
+        let name = model.network_name(&key);
         for address in [ipv4, ipv6, mac].into_iter().flatten() {
             all.push((name.clone(), key.clone(), address));
         }
@@ -91,6 +92,7 @@ mod tests {
 
     use super::fixed;
     use crate::model::Model;
+    use crate::model::views::ServiceView;
 
     #[test]
     fn fixed_addresses_are_read() {
@@ -109,7 +111,7 @@ mod tests {
             (json!({"back": {"mac_address": "02:42:ac:11:00:02"}}), "b 02:42:ac:11:00:02"),
         ] {
             let declared = json!({"networks": networks, "mac_address": ""});
-            let found = fixed(Model::new(&whole), &declared).into_iter();
+            let found = fixed(Model::new(&whole), ServiceView::new(&declared)).into_iter();
             let found: Vec<String> =
                 found.map(|(name, _, one)| format!("{name} {}", one)).collect();
             assert_eq!(found.join(", "), expected, "{declared}");

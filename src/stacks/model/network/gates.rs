@@ -42,7 +42,7 @@ impl Way {
             |it: &Site| it.host() == site.host() && site.path().starts_with(it.path());
         for (key, labels) in servers {
             for (name, router) in traefik::routers(key, labels) {
-                let sites = router.get("rule").and_then(|rule| traefik::sites_in(rule));
+                let sites = router.get(traefik::RULE).and_then(|rule| traefik::sites_in(rule));
                 if sites.iter().flatten().any(leads_there) {
                     direct.extend(traefik::middlewares_of(&router));
                     way.entrypoints

@@ -4,8 +4,7 @@
 //! `DATABASE_URL=postgres://db/shop`. renew looks for such names when it judges whether a failure
 //! of `web` has to do with `db`, and which compose services have to wait or roll back together.
 
-use serde_json::Value;
-
+use crate::model::views::ServiceView;
 use renew_clients::docker::engine::{Container, Inspected};
 use renew_core::decide::rollback::mentions;
 
@@ -18,12 +17,12 @@ impl HostNames {
     /// Collects the names of a compose service from its `definitions` and `containers`.
     pub fn declared<'a>(
         service: &str,
-        definitions: impl IntoIterator<Item = &'a Value>,
+        definitions: impl IntoIterator<Item = ServiceView<'a>>,
         containers: impl IntoIterator<Item = &'a Container>,
     ) -> HostNames {
         let mut names = vec![service.to_owned()];
         for definition in definitions {
-            let given = aliases(definition).chain(definition["container_name"].as_str());
+            let given = definition.aliases().chain(definition.container_name());
             names.extend(given.map(str::to_owned));
         }
         names.extend(containers.into_iter().map(|container| container.name.clone()));
@@ -58,12 +57,10 @@ impl HostNames {
 
     /// Returns true if the environment, command or entrypoint of a `definition` mentions one of the
     /// names.
-    pub fn are_in_definition(&self, definition: &Value) -> bool {
-        let variables =
-            definition["environment"].as_object().into_iter().flat_map(|it| it.values());
-        let lines = ["command", "entrypoint"].map(|key| &definition[key]);
-        let words = lines.into_iter().flat_map(|line| line.as_array().into_iter().flatten());
-        variables.chain(lines).chain(words).filter_map(Value::as_str).any(|text| self.are_in(text))
+    pub fn are_in_definition(&self, definition: ServiceView<'_>) -> bool {
+        let values = definition.variables().filter_map(|(_, value)| value);
+        let words = definition.unsplit_commands().chain(definition.arguments());
+        values.chain(words).any(|text| self.are_in(text))
     }
 
     /// Returns true if the environment or the command of a container mentions one of the names.
@@ -72,13 +69,6 @@ impl HostNames {
         let values = container.env.0.iter().filter_map(|it| Some(it.split_once('=')?.1));
         values.chain(container.arguments.0.iter().map(String::as_str)).any(|text| self.are_in(text))
     }
-}
-
-/// The further names that a `definition` gives its containers.
-pub fn aliases(definition: &Value) -> impl Iterator<Item = &str> {
-    let networks = definition["networks"].as_object().into_iter().flat_map(|all| all.values());
-    let aliases = networks.flat_map(|network| network["aliases"].as_array().into_iter().flatten());
-    aliases.chain([&definition["hostname"]]).filter_map(Value::as_str)
 }
 
 /// Returns true if a shell `command` uses `host` as a host name, as in `curl http://web/`. A mere

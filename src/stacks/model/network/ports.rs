@@ -1,27 +1,26 @@
 //! Lists the host ports that a compose service publishes. Compose notices a taken port only after
 //! it has removed the old container, so renew checks these ports before a change.
 
-use serde_json::Value;
-
+use crate::model::views::{PortView, ServiceView};
 use renew_base::sys::net::ports::{Port, Protocol};
 
 /// Lists, for each published port of a service, the host ports that the engine may choose from.
-pub fn wanted(declared: &Value) -> Vec<Vec<Port>> {
-    if declared["network_mode"] == "host" {
+pub fn wanted(declared: ServiceView<'_>) -> Vec<Vec<Port>> {
+    if declared.is_on_host_network() {
         return Vec::new();
     }
-    declared["ports"].as_array().into_iter().flatten().filter_map(candidates).collect()
+    declared.ports().filter_map(candidates).collect()
 }
 
-fn candidates(port: &Value) -> Option<Vec<Port>> {
-    let protocol = Protocol::named(port["protocol"].as_str().unwrap_or("tcp"))?;
-    let address = port["host_ip"].as_str().and_then(|text| text.parse().ok());
-    let numbers = Port::numbers(port["published"].as_str()?)?;
+fn candidates(port: PortView<'_>) -> Option<Vec<Port>> {
+    let protocol = Protocol::named(port.protocol())?;
+    let address = port.host_ip().and_then(|text| text.parse().ok());
+    let numbers = Port::numbers(port.published()?)?;
     Some(numbers.map(|number| Port { address, number, protocol }).collect())
 }
 
 /// The numbers of all host ports that a service may publish.
-pub fn published(declared: &Value) -> impl Iterator<Item = u16> {
+pub fn published(declared: ServiceView<'_>) -> impl Iterator<Item = u16> {
     wanted(declared).into_iter().flatten().map(|port| port.number)
 }
 
@@ -30,6 +29,7 @@ mod tests {
     use serde_json::json;
 
     use super::{Port, Protocol, wanted};
+    use crate::model::views::ServiceView;
 
     #[test]
     fn published_ports_are_read() {
@@ -53,9 +53,9 @@ mod tests {
             vec![port("", 77, Protocol::Udp)],
             vec![port("", 9000, Protocol::Tcp), port("", 9001, Protocol::Tcp)],
         ];
-        assert_eq!(wanted(&declared), expected);
+        assert_eq!(wanted(ServiceView::new(&declared)), expected);
         let on_host = json!({"network_mode": "host", "ports": [{"published": "80"}]});
-        assert!(wanted(&on_host).is_empty());
-        assert!(wanted(&json!({})).is_empty());
+        assert!(wanted(ServiceView::new(&on_host)).is_empty());
+        assert!(wanted(ServiceView::new(&json!({}))).is_empty());
     }
 }

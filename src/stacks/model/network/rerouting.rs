@@ -5,10 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
-use super::sites::labels;
 use super::traefik;
+use crate::model::views::ServiceView;
 use renew_base::sys::net::ports::{InnerPorts, Protocol};
 
 /// Traefik's ports before and after a change.
@@ -28,7 +26,7 @@ struct TraefikPorts {
 
 impl Rerouting {
     /// Compares two definitions of a compose service.
-    pub fn between(old: &Value, new: &Value) -> Rerouting {
+    pub fn between(old: ServiceView<'_>, new: ServiceView<'_>) -> Rerouting {
         Rerouting { from: TraefikPorts::of(old), to: TraefikPorts::of(new) }
     }
 
@@ -50,8 +48,8 @@ impl Rerouting {
 }
 
 impl TraefikPorts {
-    fn of(declared: &Value) -> TraefikPorts {
-        let labels = labels(declared);
+    fn of(declared: ServiceView<'_>) -> TraefikPorts {
+        let labels = declared.labels();
         let by_label = traefik::port_labels(&labels).into_iter();
         let by_label = by_label.filter_map(|(label, number, protocol)| {
             Some((label, (number.parse().ok()?, protocol)))
@@ -72,6 +70,8 @@ impl TraefikPorts {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use serde_json::{Map, json};
 
     use super::*;
@@ -115,7 +115,10 @@ mod tests {
             ("a=80", "a=81 >api@internal >a@docker", &[81]),
             ("a=80 b=90 >a", "a=80 b=81 >a", &[]),
         ] {
-            let rerouting = Rerouting::between(&definition(old), &definition(new));
+            let rerouting = Rerouting::between(
+                ServiceView::new(&definition(old)),
+                ServiceView::new(&definition(new)),
+            );
             let ports = rerouting.new_ports(&listened, &[443, 80]);
             assert_eq!(Vec::from_iter(ports.iter().map(|it| it.0)), expected, "{old} -> {new}");
         }

@@ -6,9 +6,9 @@
 
 use serde_json::Value;
 
-use super::sites::labels;
 use super::traefik;
 use crate::model::Model;
+use crate::model::views::ServiceView;
 use renew_base::sys::net::ports::{InnerPorts, Port, Protocol};
 
 /// The ports that a compose service names.
@@ -23,8 +23,8 @@ pub struct Routes {
 
 impl Routes {
     /// Reads the routes of a compose service, and of the one whose network it shares.
-    pub fn of(model: Model<'_>, declared: &Value) -> Routes {
-        let parent = declared["network_mode"].as_str().and_then(|it| it.strip_prefix("service:"));
+    pub fn of(model: Model<'_>, declared: ServiceView<'_>) -> Routes {
+        let parent = declared.network_mode().and_then(|it| it.strip_prefix("service:"));
         let mut routes = Routes::default();
         for service in [declared].into_iter().chain(parent.and_then(|name| model.service(name))) {
             routes.add_published(service);
@@ -44,11 +44,13 @@ impl Routes {
         self.named.iter().copied().chain(default.map(|number| (*number, Protocol::Tcp))).collect()
     }
 
-    fn add_published(&mut self, service: &Value) {
-        for port in service["ports"].as_array().into_iter().flatten() {
-            self.add(&port["target"].to_string(), port["protocol"].as_str().unwrap_or("tcp"));
+    fn add_published(&mut self, service: ServiceView<'_>) {
+        for port in service.ports() {
+            if let Some(number) = port.target() {
+                self.add(&number.to_string(), port.protocol());
+            }
         }
-        for port in service["expose"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        for port in service.0["expose"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             let (numbers, protocol) = port.split_once('/').unwrap_or((port, "tcp"));
             self.add(numbers, protocol);
         }
@@ -56,12 +58,12 @@ impl Routes {
 
     /// Adds the ports that the labels of Traefik and caddy-docker-proxy, or the variables of
     /// nginx-proxy, route to.
-    fn add_proxied(&mut self, service: &Value) {
-        let (mut proxied, environment) = (Routes::default(), &service["environment"]);
-        let labels = labels(service);
+    fn add_proxied(&mut self, service: ServiceView<'_>) {
+        let mut proxied = Routes::default();
+        let labels = service.labels();
         let is_routed =
-            traefik::uses_lowest_exposed(&labels) || environment["VIRTUAL_HOST"].is_string();
-        proxied.add(environment["VIRTUAL_PORT"].as_str().unwrap_or_default(), "tcp");
+            traefik::uses_lowest_exposed(&labels) || service.variable("VIRTUAL_HOST").is_some();
+        proxied.add(service.variable("VIRTUAL_PORT").unwrap_or_default(), "tcp");
         for (_, number, protocol) in traefik::port_labels(&labels) {
             proxied.add(number, protocol.name());
         }
@@ -128,7 +130,7 @@ mod tests {
             ),
             (json!({ "network_mode": "service:vpn" }), vec![9091], false),
         ] {
-            let routes = Routes::of(Model::new(&model), &service);
+            let routes = Routes::of(Model::new(&model), ServiceView::new(&service));
             let found: Vec<u16> = routes.named.iter().map(|(number, _)| *number).collect();
             assert_eq!(
                 (found, routes.uses_exposed_port),

@@ -4,25 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
 use super::traefik;
-use crate::model::dollars::plain;
+use crate::model::views::ServiceView;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::sites::Site;
 
 /// The directives of Caddy whose first argument may be the path that leads to the container.
 const CADDY_ROUTES: [&str; 4] = ["reverse_proxy", "handle", "handle_path", "route"];
 
-/// The labels of a compose service, as its containers get them.
-pub fn labels(declared: &Value) -> BTreeMap<String, String> {
-    let all = declared["labels"].as_object().into_iter().flatten();
-    all.map(|(label, value)| (label.clone(), plain(value.as_str().unwrap_or_default()))).collect()
-}
-
 /// Names the labels of Traefik and caddy-docker-proxy in which two versions of a compose service differ.
-pub fn route_labels_that_differ(old: &Value, new: &Value) -> BTreeSet<String> {
-    let (old, new) = (labels(old), labels(new));
+pub fn route_labels_that_differ(old: ServiceView<'_>, new: ServiceView<'_>) -> BTreeSet<String> {
+    let (old, new) = (old.labels(), new.labels());
     let is_for_proxy = |name: &&String| {
         let name = name.to_ascii_lowercase();
         name.starts_with("traefik.") || name.starts_with("caddy")
@@ -32,14 +24,14 @@ pub fn route_labels_that_differ(old: &Value, new: &Value) -> BTreeSet<String> {
 }
 
 /// The sites that the compose service `key` names.
-pub fn named_by(key: &ServiceKey, declared: &Value) -> BTreeSet<Site> {
-    let labels = labels(declared);
+pub fn named_by(key: &ServiceKey, declared: ServiceView<'_>) -> BTreeSet<Site> {
+    let labels = declared.labels();
     let routers = traefik::routers(key, &labels);
-    let rules = routers.values().filter_map(|router| router.get("rule"));
+    let rules = routers.values().filter_map(|router| router.get(traefik::RULE));
     let mut sites: BTreeSet<Site> =
         rules.filter_map(|rule| traefik::sites_in(rule)).flatten().collect();
     sites.extend(of_caddy(&labels));
-    let variable = |name| declared["environment"][name].as_str().unwrap_or_default();
+    let variable = |name| declared.variable(name).unwrap_or_default();
     let path = variable("VIRTUAL_PATH");
     // A path that begins with `~` is a regular expression.
     let hosts = variable("VIRTUAL_HOST").split(',').filter(|_| !path.starts_with('~'));
@@ -90,7 +82,7 @@ fn unnumbered(word: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -123,7 +115,7 @@ mod tests {
             (json!({ "environment": { "VIRTUAL_HOST": "a", "VIRTUAL_PATH": "/x/" } }), "a/x/"),
             (json!({ "environment": { "VIRTUAL_HOST": null } }), ""),
         ] {
-            let sites = named_by(&ServiceKey::new("shop", "web"), &declared);
+            let sites = named_by(&ServiceKey::new("shop", "web"), ServiceView::new(&declared));
             let found = Vec::from_iter(sites.iter().map(Site::to_string)).join(" ");
             assert_eq!(found, expected, "{declared}");
         }

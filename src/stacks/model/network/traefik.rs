@@ -26,6 +26,9 @@ const MATCHERS: [&str; 14] = [
 /// The options of a router, such as `rule` and `service`, by their names in lower case.
 pub type Router = BTreeMap<String, String>;
 
+/// The option of a [`Router`] that names its sites.
+pub const RULE: &str = "rule";
+
 /// Finds the HTTP routers, by name, in the labels of the compose service `key`. There are none if
 /// it is disabled for Traefik.
 pub fn routers(key: &ServiceKey, labels: &BTreeMap<String, String>) -> BTreeMap<String, Router> {

@@ -39,7 +39,7 @@ impl Asks {
     }
 
     fn volume(&mut self, name: &str, model: Model<'_>) {
-        self.add(Thing::Volume, &model.real_name("volumes", name));
+        self.add(Thing::Volume, &model.volume_name(name));
         for (key, value) in members(model.top("volumes", name)) {
             match key {
                 "name" | "external" | "labels" | "driver_opts" => {}
@@ -88,7 +88,7 @@ impl Asks {
         }
         let listed = list(value).filter_map(Value::as_str).map(str::to_owned);
         for name in referred(value).into_iter().chain(listed) {
-            self.add(Thing::Network, &model.real_name("networks", &name));
+            self.add(Thing::Network, &model.network_name(&name));
             for (key, value) in members(model.top("networks", &name)) {
                 match key {
                     "name" | "external" | "labels" | "internal" | "attachable" | "enable_ipv4"

@@ -11,19 +11,20 @@ use super::mounts::clean;
 use super::opened;
 use crate::model::Model;
 use crate::model::dollars::plain;
+use crate::model::views::ServiceView;
 use renew_core::decide::plan::MountSource;
 
 /// The host paths that the containers of a `definition` get as binds, by their path in the
 /// container. That includes the files of secrets and configs, but none that renew decrypts.
 pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
-    let (service, mut binds) = (&definition["service"], BTreeMap::new());
+    let (service, mut binds) = (ServiceView::of(definition), BTreeMap::new());
     for (target, source) in Model::new(definition).mounts(service).declared {
         if let MountSource::Bind(path) = source {
             binds.insert(target, path);
         }
     }
     for section in ["secrets", "configs"] {
-        for usage in service[section].as_array().into_iter().flatten() {
+        for usage in service.0[section].as_array().into_iter().flatten() {
             let file = &definition[section][usage["source"].as_str().unwrap_or_default()]["file"];
             binds.extend(file.as_str().map(|file| (target_of(section, usage), plain(file))));
         }

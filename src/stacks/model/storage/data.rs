@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::mounts::host_path;
 use crate::model::Model;
 use crate::model::variables::plain;
+use crate::model::views::{MountKind, ServiceView};
 use renew_base::sys::disk::fs::real;
 use renew_clients::docker::engine::{Container, ContainerMount};
 use renew_core::decide::plan::MountSource;
@@ -71,17 +72,17 @@ impl fmt::Display for Data {
 }
 
 /// Lists the data that a declared compose service can write.
-pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
+pub fn writes(model: Model<'_>, declared: ServiceView<'_>) -> Vec<Data> {
     let mut data = Vec::new();
-    for volume in declared["volumes"].as_array().into_iter().flatten() {
-        let source = volume["source"].as_str().map(plain).unwrap_or_default();
-        if source.is_empty() || volume["read_only"] == true {
+    for volume in declared.mounts() {
+        let source = volume.source().map(plain).unwrap_or_default();
+        if source.is_empty() || volume.is_read_only() {
             continue;
         }
-        match volume["type"].as_str() {
-            Some("volume") => data.push(Data::Volume(model.real_name("volumes", &source))),
-            Some("bind") => data.extend(of_host(&source)),
-            _ => {}
+        match volume.kind() {
+            MountKind::Volume => data.push(Data::Volume(model.volume_name(&source))),
+            MountKind::Bind => data.extend(of_host(&source)),
+            MountKind::Image | MountKind::Other(_) => {}
         }
     }
     data
@@ -90,7 +91,7 @@ pub fn writes(model: Model<'_>, declared: &Value) -> Vec<Data> {
 /// The data that the recorded `definition` of a compose service can write, by its path in the
 /// container.
 pub fn written_at(definition: &Value) -> impl Iterator<Item = (String, Data)> + use<> {
-    let (model, service) = (Model::new(definition), &definition["service"]);
+    let (model, service) = (Model::new(definition), ServiceView::of(definition));
     let writable = writes(model, service);
     model.mounts(service).declared.into_iter().filter_map(move |(target, source)| {
         Some((target, Data::of(&source).filter(|data| writable.contains(data))?))
@@ -98,10 +99,10 @@ pub fn written_at(definition: &Value) -> impl Iterator<Item = (String, Data)> + 
 }
 
 /// Like [`writes`], with the folders of the host that volumes are backed by.
-pub fn reaches(model: Model<'_>, declared: &Value) -> Vec<Data> {
+pub fn reaches(model: Model<'_>, declared: ServiceView<'_>) -> Vec<Data> {
     let mut data = writes(model, declared);
-    for volume in declared["volumes"].as_array().into_iter().flatten() {
-        if volume["type"] == "volume" && volume["read_only"] != true {
+    for volume in declared.mounts() {
+        if volume.kind() == MountKind::Volume && !volume.is_read_only() {
             data.extend(host_path(model, volume).and_then(|path| of_host(&plain(path))));
         }
     }
@@ -150,6 +151,7 @@ mod tests {
 
     use super::{Data, writes};
     use crate::model::Model;
+    use crate::model::views::ServiceView;
 
     #[test]
     fn a_folder_overlaps_what_is_in_it() {
@@ -185,7 +187,7 @@ mod tests {
             {"type": "tmpfs", "target": "/f"},
         ]});
         let expected = [Data::Volume("p_data".to_owned()), Data::Path("/no/such/$dir".into())];
-        assert_eq!(writes(Model::new(&model), &service), expected);
-        assert!(writes(Model::new(&model), &json!({})).is_empty());
+        assert_eq!(writes(Model::new(&model), ServiceView::new(&service)), expected);
+        assert!(writes(Model::new(&model), ServiceView::new(&json!({}))).is_empty());
     }
 }

@@ -10,9 +10,9 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::mounts::clean;
-use super::opened;
 use crate::model::dollars::plain;
 use crate::model::variables;
+use crate::model::views::FileView;
 
 /// A config or a secret. It has no `Debug`, which would print the content of a secret.
 pub struct GivenFile {
@@ -38,7 +38,7 @@ pub fn of_definition(definition: &Value) -> BTreeMap<String, GivenFile> {
         for usage in service[section].as_array().into_iter().flatten() {
             let name = usage["source"].as_str().unwrap_or_default();
             let entry = &definition[section][name];
-            let supply = match (opened::path_of(entry), variables::content(entry)) {
+            let supply = match (FileView(entry).given_path(), variables::content(entry)) {
                 (_, Some(content)) if !content.is_empty() => Supply::Copied(content),
                 (Some(path), _) => Supply::Mounted(path),
                 (None, _) => continue,

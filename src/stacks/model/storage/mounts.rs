@@ -8,29 +8,32 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use crate::model::Model;
 use crate::model::dollars::{escaped, plain};
 use crate::model::sharing::volumes_from;
-use crate::model::{Model, referred};
+use crate::model::views::{FileView, MountKind, MountView, ServiceView};
 use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::path::normal;
 use renew_core::decide::plan::{MountSource, Mounts, Parent};
 
 impl Model<'_> {
     /// Lists the mounts of a service, with bind sources as they are written.
-    pub fn mounts(&self, service: &Value) -> Mounts {
+    pub fn mounts(&self, service: ServiceView<'_>) -> Mounts {
         let mut mounts = Mounts::default();
-        for volume in service["volumes"].as_array().into_iter().flatten() {
-            let source = volume["source"].as_str().map(plain).unwrap_or_default();
-            let target = volume["target"].as_str().map(plain).unwrap_or_default();
-            let source = match volume["type"].as_str().unwrap_or_default() {
-                "volume" if source.is_empty() => MountSource::Anonymous(String::new()),
-                "volume" => MountSource::Volume(self.real_name("volumes", &source)),
-                "bind" => MountSource::Bind(source),
-                kind => MountSource::Other(kind.to_owned()),
+        for volume in service.mounts() {
+            let source = volume.source().map(plain).unwrap_or_default();
+            let target = volume.target().map(plain).unwrap_or_default();
+            let source = match volume.kind() {
+                MountKind::Volume if source.is_empty() => MountSource::Anonymous(String::new()),
+                MountKind::Volume => MountSource::Volume(self.volume_name(&source)),
+                MountKind::Bind => MountSource::Bind(source),
+                MountKind::Image | MountKind::Other(_) => {
+                    MountSource::Other(volume.type_name().to_owned())
+                }
             };
             mounts.declared.insert(clean(&target), source);
         }
-        let in_memory = match &service["tmpfs"] {
+        let in_memory = match &service.0["tmpfs"] {
             Value::String(entry) => vec![entry.as_str()],
             list => list.as_array().into_iter().flatten().filter_map(Value::as_str).collect(),
         };
@@ -50,15 +53,11 @@ impl Model<'_> {
 
     /// Lists the paths of the host whose content a service gets: bind sources, the folders behind
     /// volumes, the files of configs and secrets, and a seccomp profile with its `seccomp=`.
-    pub fn host_sources(&self, service: &Value) -> Vec<String> {
-        let volumes = service["volumes"].as_array().into_iter().flatten();
+    pub fn host_sources(&self, service: ServiceView<'_>) -> Vec<String> {
+        let volumes = service.mounts();
         let mut paths: Vec<&str> = volumes.filter_map(|one| host_path(*self, one)).collect();
-        for section in ["configs", "secrets"] {
-            for name in referred(&service[section]) {
-                paths.extend(self.top(section, &name)["file"].as_str());
-            }
-        }
-        for option in service["security_opt"].as_array().into_iter().flatten() {
+        paths.extend(self.files_of(service).into_iter().filter_map(FileView::file));
+        for option in service.0["security_opt"].as_array().into_iter().flatten() {
             paths.extend(option.as_str().filter(|option| seccomp_profile(option).is_some()));
         }
         paths.into_iter().map(plain).collect()
@@ -73,12 +72,12 @@ pub fn seccomp_profile(option: &str) -> Option<&str> {
 }
 
 /// The path of the host behind a bind, or behind a volume that is backed by a folder.
-pub(super) fn host_path<'m>(model: Model<'m>, mount: &'m Value) -> Option<&'m str> {
-    let source = mount["source"].as_str()?;
-    let path = match mount["type"].as_str()? {
-        "bind" => source,
-        "volume" => model.top("volumes", source)["driver_opts"]["device"].as_str()?,
-        _ => return None,
+pub(super) fn host_path<'m>(model: Model<'m>, mount: MountView<'m>) -> Option<&'m str> {
+    let source = mount.source()?;
+    let path = match mount.kind() {
+        MountKind::Bind => source,
+        MountKind::Volume => model.volume(source).device()?,
+        MountKind::Image | MountKind::Other(_) => return None,
     };
     Path::new(path).is_absolute().then_some(path)
 }
@@ -89,10 +88,10 @@ pub fn writable(model: Model<'_>) -> Vec<PathBuf> {
 }
 
 /// Lists the host paths that one service can write, through binds or volumes backed by a folder.
-pub fn writable_by(model: Model<'_>, service: &Value) -> Vec<PathBuf> {
+pub fn writable_by(model: Model<'_>, service: ServiceView<'_>) -> Vec<PathBuf> {
     let mut paths = Vec::new();
-    for volume in service["volumes"].as_array().into_iter().flatten() {
-        if let Some(path) = host_path(model, volume).filter(|_| volume["read_only"] != true) {
+    for volume in service.mounts() {
+        if let Some(path) = host_path(model, volume).filter(|_| !volume.is_read_only()) {
             paths.push(real(Path::new(&plain(path))));
         }
     }
@@ -106,7 +105,7 @@ pub fn clean(target: &str) -> String {
 
 /// Makes a compose service mount `source` at `target`, in place of what it mounts there. `source`
 /// is a host path or the name of an existing volume.
-pub fn set_source(
+pub(crate) fn set_source(
     model_or_definition: &mut Value,
     service_pointer: &str,
     target: &str,
@@ -139,6 +138,7 @@ mod tests {
     use serde_json::json;
 
     use super::{Model, writable};
+    use crate::model::views::ServiceView;
 
     #[test]
     fn the_mounts_of_a_model_are_listed() {
@@ -157,7 +157,7 @@ mod tests {
             }},
             "volumes": {"data": {"name": "p_data"}}
         });
-        let mounts = Model::new(&model).mounts(&model["services"]["s"]);
+        let mounts = Model::new(&model).mounts(ServiceView::new(&model["services"]["s"]));
         let found: Vec<String> =
             mounts.declared.iter().map(|(target, source)| format!("{target} {source}")).collect();
         assert_eq!(

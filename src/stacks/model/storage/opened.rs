@@ -14,12 +14,10 @@ use serde_json::Value;
 use super::mounts::clean;
 use crate::model::dollars::{escaped, plain};
 use crate::model::values::below;
+use crate::model::views::{OPENED, path_key};
 use crate::model::{Model, referred};
 use renew_base::maps::IntoMap;
 use renew_clients::docker::engine::ContainerMount;
-
-/// The key with the path of the plain text, in a bind and in a top-level secret or config.
-const OPENED: &str = "x-opened";
 
 /// The ways in which a compose service gets a file.
 #[derive(Clone, Copy, PartialEq)]
@@ -142,11 +140,6 @@ fn mounted_instead<'m>(definition: &Value, mounts: &'m [ContainerMount]) -> Vec<
     found
 }
 
-/// The host path that a container gets for an entry: that of the plain text, if there is one.
-pub fn path_of(entry: &Value) -> Option<String> {
-    entry.get(OPENED).unwrap_or(&entry[path_key(entry)]).as_str().map(plain)
-}
-
 /// Replaces the path of each encrypted file by that of its plain text, which compose is to mount.
 pub fn substitute(model: &mut Value) {
     for pointer in pointers(model) {
@@ -169,8 +162,4 @@ pub fn without(model: &Value) -> Value {
 fn pointers(model: &Value) -> BTreeSet<String> {
     let model = Model::new(model);
     model.services().flat_map(|(name, _)| uses(model, name)).map(|it| it.pointer).collect()
-}
-
-fn path_key(entry: &Value) -> &'static str {
-    if entry["type"] == "bind" { "source" } else { "file" }
 }

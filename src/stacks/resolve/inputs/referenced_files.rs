@@ -167,7 +167,7 @@ pub fn without_mounted(opened: &BTreeSet<PathBuf>, model: &Value) -> BTreeSet<Pa
 pub fn ends_of_mounts(model: &Value, end: &str) -> BTreeSet<PathBuf> {
     let mut paths = BTreeSet::new();
     for (_, service) in Model::new(model).services() {
-        for volume in service["volumes"].as_array().into_iter().flatten() {
+        for volume in service.0["volumes"].as_array().into_iter().flatten() {
             paths.extend(volume[end].as_str().map(PathBuf::from));
         }
     }

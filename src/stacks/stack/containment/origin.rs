@@ -93,6 +93,6 @@ fn has_deployed(record: &Record, project: &str) -> bool {
 pub(super) fn volumes_of(record: &Record) -> BTreeSet<String> {
     let begun = record.attempts.values().flat_map(|all| all.values()).map(|attempt| &attempt.goal);
     let all = record.services().map(|(_, past)| past).filter(|past| past.is_known()).chain(begun);
-    let volumes = all.flat_map(|past| Model::new(&past.definition).section("volumes"));
-    volumes.filter_map(|(_, volume)| Some(volume["name"].as_str()?.to_owned())).collect()
+    let volumes = all.flat_map(|past| Model::new(&past.definition).volumes());
+    volumes.filter_map(|(_, volume)| Some(volume.name()?.to_owned())).collect()
 }

@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use super::reading::Reading;
 use super::sources::{finding, own_keys};
 use crate::model::Model;
+use crate::model::network::ports;
 use crate::model::network::traefik::{self, Router};
-use crate::model::network::{ports, sites};
 use renew_base::problem::Cause;
 use renew_base::sys::net::ports::Port;
 use renew_core::config::value::ValueError;
@@ -52,7 +52,7 @@ impl Claims {
             (Vec::new(), Vec::new(), BTreeSet::new());
         for (name, declared) in model.services() {
             // A compose service without containers claims nothing.
-            if declared["scale"] == 0 || declared["deploy"]["replicas"] == 0 {
+            if declared.0["scale"] == 0 || declared.0["deploy"]["replicas"] == 0 {
                 continue;
             }
             let claim = |wanted| Claim {
@@ -61,14 +61,14 @@ impl Claims {
                 stack: reading.main().to_owned(),
                 hosts: service.hosts.clone(),
             };
-            if let Some(container) = declared["container_name"].as_str() {
+            if let Some(container) = declared.container_name() {
                 claims.push((
                     format!("the container name {container}"),
                     claim(Wanted::ContainerName),
                 ));
             }
             let key = ServiceKey::new(model.project(), name);
-            for (router, options) in traefik::routers(&key, &sites::labels(declared)) {
+            for (router, options) in traefik::routers(&key, &declared.labels()) {
                 let what = format!("the Traefik router {router}");
                 claims.push((what, claim(Wanted::Router(router, options))));
             }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::model::spelling::copy;
 use crate::model::variables::{SECTIONS, VALUE, definitions_mut};
+use crate::model::views::ServiceView;
 use crate::model::{Model, hooks, referred};
 use renew_core::state::ServiceRecord;
 
@@ -56,7 +57,7 @@ pub(in crate::stack) fn assume_present(definition: &mut Value, declared: &Value)
         }
     }
     let key = ServiceRecord::MOUNTED_IMAGES;
-    for source in Model::new(&Value::Null).mounted_images(&service).into_keys() {
+    for source in Model::new(&Value::Null).mounted_images(ServiceView(&service)).into_keys() {
         if let (None, Some(id)) = (service[key].get(source), present[key].get(source)) {
             definition["service"][key][source] = id.clone();
         }

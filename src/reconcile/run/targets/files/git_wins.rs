@@ -16,6 +16,7 @@ use renew_core::decide::plan::ServiceKey;
 use renew_core::state::host_files::HostFiles;
 use renew_core::state::{Record, ServiceRecord, releases};
 use renew_stacks::model::storage::mounts::writable_by;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{Model, inside};
 use renew_stacks::stack::Stacks;
 
@@ -33,17 +34,17 @@ pub fn writers(stacks: &Stacks, record: &Record, top: &Path) -> Writers {
         for listed in record.settings.latest.iter().filter(is_own).flat_map(listed_files) {
             let place = real(&stack.folder(top).join(listed));
             let Some(path) = place.to_str().and_then(|it| inside(it, top)) else { continue };
-            let can_write = |model: Model<'_>, definition: &Value| {
+            let can_write = |model: Model<'_>, definition: ServiceView<'_>| {
                 writable_by(model, definition).iter().any(|source| place.starts_with(source))
             };
             let mut keys = Keys::new();
             for model in stacks.list.iter().map(|it| it.model()) {
-                let declared = model.services().filter(|(_, it)| can_write(model, it));
+                let declared = model.services().filter(|(_, it)| can_write(model, *it));
                 keys.extend(declared.map(|(name, _)| ServiceKey::new(model.project(), name)));
             }
             for (key, recorded) in record.services() {
                 let wrote =
-                    can_write(Model::new(&recorded.definition), &recorded.definition["service"]);
+                    can_write(Model::new(&recorded.definition), ServiceView::recorded(recorded));
                 keys.extend(wrote.then_some(key));
             }
             writers.extend((!keys.is_empty()).then_some((path, keys)));

@@ -35,8 +35,8 @@ use renew_core::decide::effective_version::Decision;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Changes, ServiceKey};
 use renew_core::state::record::pending::{Declaration, InactiveChange, StackFiles};
-use renew_core::state::{Record, Resolved, ServiceRecord};
-use renew_stacks::model::Model;
+use renew_core::state::{Record, Resolved};
+use renew_stacks::model::{Model, edit};
 use renew_stacks::source::path_owners::overlaps;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::source::worktree::Moving;
@@ -366,13 +366,7 @@ fn resolve(
     let Some(commit) = scope.cx.git.commit(commit)? else { return Ok(None) };
     let mut older = resolve_at(scope.cx, scope.service, stack, &target.stacks.env, &commit)?;
     // The ids of mounted images are in no file, so they make no difference between two commits.
-    for (name, service) in stack.model().services() {
-        if let Some(ids) = service.get(ServiceRecord::MOUNTED_IMAGES)
-            && let Some(service) = older.model["services"].get_mut(name)
-        {
-            service[ServiceRecord::MOUNTED_IMAGES] = ids.clone();
-        }
-    }
+    edit::copy_mounted_image_ids(stack.model(), &mut older.model);
     Ok(Some(older))
 }
 
@@ -382,7 +376,7 @@ fn declarations(model: Model<'_>) -> Vec<Declaration> {
         key: ServiceKey::new(model.project(), name),
         image: model.image(name, service),
         definition: model.definition(service),
-        replicas: model.replicas(service),
+        replicas: service.replicas(),
     });
     services.collect()
 }

@@ -14,6 +14,7 @@ use renew_clients::git::{Move, Written};
 use renew_core::decide::plan::{Danger, DangerKind, ServiceKey};
 use renew_core::state::{OrderStage, Record, ServiceRecord, releases};
 use renew_stacks::model::storage::mounts::writable_by;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{Model, inside};
 use renew_stacks::source::path_owners::overlaps;
 use renew_stacks::source::tree_diff::written::Conflict;
@@ -127,7 +128,8 @@ pub fn users_of(target: &Target, path: &str) -> BTreeSet<ServiceKey> {
 
 /// The writable mounts of a `version` that have tracked files, as paths of the repository.
 pub fn writable_mounts(version: &ServiceRecord, top: &Path) -> BTreeSet<String> {
-    let sources = writable_by(Model::new(&version.definition), &version.definition["service"]);
+    let sources =
+        writable_by(Model::new(&version.definition), ServiceView::of(&version.definition));
     let tracked = BTreeSet::from_iter(version.files.keys().cloned());
     let paths = sources.iter().filter_map(|source| inside(source.to_str()?, top));
     paths.filter(|path| overlaps(&tracked, path)).collect()

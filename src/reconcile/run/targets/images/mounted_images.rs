@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Value};
+use serde_json::Map;
 
 use crate::run::scope::RunScope;
 use crate::run::targets::Target;
@@ -16,6 +16,7 @@ use renew_clients::docker::engine::ImageId;
 use renew_clients::docker::reference::Reference;
 use renew_core::decide::plan::{ImageFact, ServiceKey};
 use renew_core::state::{Record, ServiceRecord};
+use renew_stacks::model::edit;
 use renew_stacks::stack::builds::Sources;
 use renew_stacks::stack::{Stack, Stacks};
 
@@ -80,14 +81,13 @@ pub fn enter(
                 };
                 ids.insert(source.to_owned(), id.into());
             }
-            if service[ServiceRecord::MOUNTED_IMAGES].as_object() != Some(&ids) {
-                changed.push((index, name.clone(), Value::Object(ids)));
+            if service.mounted_image_ids() != Some(&ids) {
+                changed.push((index, name.clone(), ids));
             }
         }
     }
     for (index, name, ids) in &changed {
-        stacks.list[*index].resolved.model["services"][name][ServiceRecord::MOUNTED_IMAGES] =
-            ids.clone();
+        edit::set_mounted_image_ids(&mut stacks.list[*index].resolved.model, name, ids.clone());
     }
     Ok(!changed.is_empty())
 }

@@ -14,7 +14,7 @@ use renew_base::problem::Problem;
 use renew_base::text::decode::utf8_text;
 use renew_base::text::dockerignore;
 use renew_clients::git;
-use renew_stacks::model::build::{CONTEXT, MORE_CONTEXTS, OWN_IGNORE};
+use renew_stacks::model::build::{CONTEXT, CONTEXT_IGNORE, MORE_CONTEXTS, OWN_IGNORE};
 use renew_stacks::stack::Stacks;
 use renew_stacks::stack::builds::Source;
 use renew_stacks::stack::builds::Sources;
@@ -67,7 +67,7 @@ fn find(scope: RunScope<'_>, source: &Source<'_>) -> Result<Option<String>, Prob
         }
         // The recipe may name an ignore file, which applies only to the main context.
         let usual = Path::new(context).join(".dockerignore").to_string_lossy().into_owned();
-        let own = paths.get(OWN_IGNORE).or(paths.get("dockerignore")).filter(|_| part == CONTEXT);
+        let own = paths.get(OWN_IGNORE).or(paths.get(CONTEXT_IGNORE)).filter(|_| part == CONTEXT);
         let rules = cx.git.content_at(&cx.target.id, own.unwrap_or(&usual))?.unwrap_or_default();
         let is_hidden = |path: &PathBuf| {
             let inside = path.strip_prefix(context).unwrap_or(path).to_string_lossy();

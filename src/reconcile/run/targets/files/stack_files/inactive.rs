@@ -49,9 +49,7 @@ fn change_of(name: &str, [old, new]: [Model<'_>; 2]) -> Option<InactiveChange> {
     let Some((before, after)) = old.service(name).zip(new.service(name)) else {
         return Some(InactiveChange::Other);
     };
-    if old.definition(before) != new.definition(after)
-        || ["build", "depends_on", "profiles"].iter().any(|key| before[key] != after[key])
-    {
+    if old.definition(before) != new.definition(after) || !before.is_built_and_started_like(after) {
         return Some(InactiveChange::Other);
     }
     let image = new.image(name, after);

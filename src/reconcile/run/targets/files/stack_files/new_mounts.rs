@@ -8,6 +8,7 @@ use std::path::Path;
 use crate::run::scope::RunScope;
 use renew_core::state::Record;
 use renew_stacks::model::Model;
+use renew_stacks::model::views::ServiceView;
 use renew_stacks::source::path_owners::overlaps;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::stack::Stack;
@@ -48,6 +49,6 @@ fn mounted_now(top: &Path, record: &Record) -> BTreeSet<String> {
     let attempts = record.attempts.values().flatten().map(|(_, attempt)| &attempt.goal);
     let versions = projects.flat_map(|project| project.services.values()).chain(attempts);
     versions
-        .flat_map(|it| Model::new(&it.definition).mounted(&it.definition["service"], top))
+        .flat_map(|it| Model::new(&it.definition).mounted(ServiceView::recorded(it), top))
         .collect()
 }
