@@ -5,19 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::finding::{Finding, Host};
 use renew_base::problem::{Cause, Problem};
+use renew_core::decide::plan::Resource;
 use renew_reconcile::{Inspection, create_by_hand};
 
 /// Fails for each service and each resource that it lacks. Says nothing if no stack needs one.
 pub fn check(host: Host<'_>, inspection: &Inspection) -> Vec<Finding> {
     // The check of the engine has reported if it does not answer.
     let Ok(engine) = host.clients.engine() else { return Vec::new() };
-    let mut users: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let mut users: BTreeMap<&Resource, BTreeSet<&str>> = BTreeMap::new();
     let mut made = BTreeSet::new();
     for (service, facts) in &inspection.services {
         for stack in facts.iter().flat_map(|facts| &facts.stacks) {
-            made.extend(stack.makes.iter().map(String::as_str));
+            made.extend(&stack.makes);
             for resource in &stack.takes {
-                users.entry(resource.as_str()).or_default().insert(service.as_str());
+                users.entry(resource).or_default().insert(service.as_str());
             }
         }
     }
@@ -25,12 +26,11 @@ pub fn check(host: Host<'_>, inspection: &Inspection) -> Vec<Finding> {
     let may_come = || host.clients.info().is_some_and(|info| info.in_a_swarm);
     let mut findings = Vec::new();
     for (resource, services) in users.iter().filter(|(resource, _)| !made.contains(**resource)) {
-        let (kind, name) = resource.split_once(' ').unwrap_or_default();
-        let (cause, exists) = match kind {
-            "network" => {
-                (Cause::NetworkMissing, engine.network(name).map(|it| it.is_some() || may_come()))
-            }
-            _ => (Cause::VolumeMissing, engine.has_volume(name)),
+        let name = resource.name();
+        let (cause, exists) = if resource.is_network() {
+            (Cause::NetworkMissing, engine.network(name).map(|it| it.is_some() || may_come()))
+        } else {
+            (Cause::VolumeMissing, engine.has_volume(name))
         };
         match exists {
             Ok(true) => {}
@@ -41,7 +41,7 @@ pub fn check(host: Host<'_>, inspection: &Inspection) -> Vec<Finding> {
                     Some(owner) => {
                         format!("{owner} creates it once it resolves, so mend that first")
                     }
-                    None => create_by_hand(kind, name),
+                    None => create_by_hand(resource),
                 };
                 let problem = Problem::engine(cause, message, resolution);
                 let finding = Finding::fail("external", problem);

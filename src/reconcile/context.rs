@@ -55,7 +55,7 @@ pub struct Context<'a> {
     pub shared_projects: SharedProjects,
     /// Cache of the resources that each service creates: `network NAME`, `volume NAME` and
     /// `container NAME`, with the engine's names.
-    provided: RefCell<BTreeMap<String, BTreeSet<String>>>,
+    provided: RefCell<BTreeMap<String, providers::Provided>>,
     /// The order of the runs.
     pub queue: RunQueue,
     /// Set while another service is previewed as the partner of a handover. That preview assumes
@@ -85,7 +85,7 @@ pub struct ContextMemory {
     tree: TreeMemory,
     resolver: ResolverMemory,
     shared_projects: SharedProjects,
-    provided: RefCell<BTreeMap<String, BTreeSet<String>>>,
+    provided: RefCell<BTreeMap<String, providers::Provided>>,
     queue: RunQueue,
     declared: RefCell<BTreeMap<String, DeclaredStacks>>,
     directories: OnceCell<Arc<BTreeSet<String>>>,

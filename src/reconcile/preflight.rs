@@ -31,7 +31,7 @@ mod providers;
 use claims::{addresses, names, ports};
 use lookup::Candidate;
 use renew_base::problem::{Cause, Problem};
-use renew_core::decide::plan::Action;
+use renew_core::decide::plan::{Action, Resource};
 
 pub use claims::holders::may_be_held;
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
@@ -128,21 +128,21 @@ impl Preflight<'_> {
         Ok(providers)
     }
 
-    /// Lists the missing external resources, as `network NAME`, `volume NAME` or `container NAME`.
+    /// Lists the missing external resources by their names in the engine.
     /// Adds the networks that occupy a needed subnet: their owner may be about to free it.
-    fn missing_resources(&self, candidate: &Candidate<'_>) -> Result<Vec<String>, Problem> {
+    fn missing_resources(&self, candidate: &Candidate<'_>) -> Result<Vec<Resource>, Problem> {
         let mut missing = parents::unavailable(self, candidate)?;
         for name in candidate.model().external_networks(candidate.declared) {
             if self.network(&name)?.is_none() {
-                missing.push(format!("network {name}"));
+                missing.push(Resource::Network(name));
             }
         }
         for name in networks::holders_of_subnets(self, candidate)? {
-            missing.push(format!("network {name}"));
+            missing.push(Resource::Network(name));
         }
         for name in candidate.model().external_volumes(candidate.declared) {
             if !self.clients.engine()?.has_volume(&name)? {
-                missing.push(format!("volume {name}"));
+                missing.push(Resource::Volume(name));
             }
         }
         Ok(missing)

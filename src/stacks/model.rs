@@ -43,7 +43,9 @@ use renew_base::sys::container;
 use renew_base::sys::disk::path::normal;
 use renew_base::sys::sha256::sha256;
 use renew_core::config::stack_settings::KEY;
-use renew_core::decide::plan::{DesiredService, Lifetime, Parent, Policy, ServiceKey, is_name_of};
+use renew_core::decide::plan::{
+    DesiredService, Lifetime, Parent, Policy, Resource, ServiceKey, is_name_of,
+};
 use renew_core::decide::waves::{Condition, Dependencies};
 use renew_core::state::ServiceRecord;
 use variables::plain;
@@ -106,14 +108,13 @@ impl<'m> Model<'m> {
     }
 
     /// Maps the keys of [`Model::topology`] to the engine's names.
-    pub fn real_names(&self) -> BTreeMap<String, String> {
-        let mut names = BTreeMap::new();
-        for key in self.topology().into_keys() {
-            let Some((kind, name)) = key.split_once(' ') else { continue };
-            let real = self.real_name(if kind == "volume" { "volumes" } else { "networks" }, name);
-            names.insert(key, real);
-        }
-        names
+    pub fn real_names(&self) -> BTreeMap<Resource, String> {
+        self.created()
+            .map(|(key, _)| {
+                let name = self.engine_name(&key);
+                (key, name)
+            })
+            .collect()
     }
 
     /// The engine's names of the networks that a service is in, external ones included.
@@ -142,18 +143,21 @@ impl<'m> Model<'m> {
         &self.0[section][name]
     }
 
-    /// SHA-256 of each top-level network and volume that is not external, by keys such as `network
-    /// default` and `volume data`.
-    pub fn topology(&self) -> BTreeMap<String, String> {
-        let mut hashes = BTreeMap::new();
-        for (section, word) in [("networks", "network"), ("volumes", "volume")] {
-            for (name, definition) in self.section(section) {
-                if definition["external"] != json!(true) {
-                    hashes.insert(format!("{word} {name}"), sha256(&definition.to_string()));
-                }
-            }
-        }
-        hashes
+    /// SHA-256 of each top-level network and volume that is not external, by its key.
+    pub fn topology(&self) -> BTreeMap<Resource, String> {
+        self.created().map(|(key, entry)| (key, sha256(&entry.to_string()))).collect()
+    }
+
+    /// The top-level networks and volumes that are not external, by their keys.
+    fn created(&self) -> impl Iterator<Item = (Resource, &'m Value)> + use<'m> {
+        let networks = self.networks().filter(|(_, it)| !it.is_external());
+        let volumes = self.volumes().filter(|(_, it)| !it.is_external());
+        let networks = networks.map(|(key, it)| (Resource::Network(key.clone()), it.0));
+        networks.chain(volumes.map(|(key, it)| (Resource::Volume(key.clone()), it.0)))
+    }
+
+    fn engine_name(&self, key: &Resource) -> String {
+        if key.is_volume() { self.volume_name(key.name()) } else { self.network_name(key.name()) }
     }
 
     /// The top-level networks, by their keys.
@@ -279,11 +283,7 @@ impl<'m> Model<'m> {
                 .into_map(),
             env: None,
             mounts: self.mounts(service),
-            networks: service
-                .network_keys()
-                .into_iter()
-                .map(|name| format!("network {name}"))
-                .collect(),
+            networks: service.network_keys().into_iter().map(Resource::Network).collect(),
             lifetime: self.lifetime(name, service),
             policy,
             container_name: service.container_name().map(str::to_owned),

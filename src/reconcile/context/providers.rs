@@ -2,10 +2,11 @@
 //! another service needs.
 //!
 //! If `shop` joins the external network `proxy_default`, the service `proxy` has to run first,
-//! wherever renew.json lists it. Resources are named as in `network proxy_default`. If a service
+//! wherever renew.json lists it. Resources go by their names in the engine. If a service
 //! does not resolve, the text of its compose files is searched instead, so that an error can still
 //! name the likely provider.
 
+use std::cell::Ref;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -14,19 +15,30 @@ use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::text::yaml::{Incomplete, Yaml};
 use renew_core::config::Service;
 use renew_core::config::value::name::normalised_project;
+use renew_core::decide::plan::Resource;
 use renew_stacks::resolve::env_file::BYTES_MAX;
 use renew_stacks::resolve::inputs::included::with_included;
 use renew_stacks::resolve::spec::StackSpec;
 use renew_stacks::stack::Stacks;
 use renew_stacks::stack::providers::{containers_of, made_by};
 
-/// A marker in the cached resources of a service, which says that its stacks do not resolve.
-const UNRESOLVED: &str = "unresolved";
+/// What a service creates in this pass.
+pub(super) struct Provided {
+    resources: BTreeSet<Resource>,
+    resolution: Resolution,
+}
+
+/// Whether the stacks of a service resolve.
+#[derive(PartialEq)]
+enum Resolution {
+    Resolved,
+    Unresolved,
+}
 
 impl Context<'_> {
     /// Returns the other service of this host that creates `resource`, and true if the service
     /// `name` can still wait for its run in this pass.
-    pub fn provider(&self, name: &str, resource: &str) -> Option<(String, bool)> {
+    pub fn provider(&self, name: &str, resource: &Resource) -> Option<(String, bool)> {
         let mut others = self.config.here().filter(|other| other.name.as_str() != name);
         let provider = others.find(|other| self.provides(other, resource))?.name.to_string();
         let can_wait = self.queue.is_pending(&provider) && !self.queue.is_deadlocked(name);
@@ -37,25 +49,23 @@ impl Context<'_> {
     /// or volumes the service `name` shares.
     pub fn pending_parents(&self, name: &str) -> Vec<String> {
         let parents = self.worktree.ownership().parents(name);
-        let providers =
-            parents.iter().filter_map(|it| self.provider(name, &format!("container {it}")));
+        let providers = parents
+            .iter()
+            .filter_map(|it| self.provider(name, &Resource::Container(it.to_string())));
         providers.filter(|(_, can_wait)| *can_wait).map(|(provider, _)| provider).collect()
     }
 
     /// Returns a service that does not resolve, and whose compose files seem to declare this
     /// network or volume.
-    pub fn unresolved_provider(&self, resource: &str) -> Option<&Service> {
-        self.config
-            .here()
-            .find(|it| self.provides(it, UNRESOLVED) && self.seems_to_declare(it, resource))
+    pub fn unresolved_provider(&self, resource: &Resource) -> Option<&Service> {
+        let is_unresolved = |it| self.provided_by(it).resolution == Resolution::Unresolved;
+        self.config.here().find(|it| is_unresolved(*it) && self.seems_to_declare(it, resource))
     }
 
     /// Searches the text of a service's compose files for a resource.
-    pub fn seems_to_declare(&self, service: &Service, resource: &str) -> bool {
-        let (Ok(export), Some((kind, name))) = (self.resolver.export(), resource.split_once(' '))
-        else {
-            return false;
-        };
+    pub fn seems_to_declare(&self, service: &Service, resource: &Resource) -> bool {
+        let Ok(export) = self.resolver.export() else { return false };
+        let (kind, name) = (resource.kind(), resource.name());
         // Files are read from the export, a private copy of the commit being deployed.
         let read = |file: &Path| {
             let file = export
@@ -95,25 +105,29 @@ impl Context<'_> {
         )
     }
 
-    /// Returns true if a service creates `resource`. Its stacks are resolved once, and the result
-    /// is cached for the pass.
-    fn provides(&self, service: &Service, resource: &str) -> bool {
-        if let Some(cached) = self.provided.borrow().get(service.name.as_str()) {
-            return cached.contains(resource);
+    /// Returns true if a service creates `resource`.
+    fn provides(&self, service: &Service, resource: &Resource) -> bool {
+        self.provided_by(service).resources.contains(resource)
+    }
+
+    /// Resolves the stacks of a service once, and caches the result for the pass.
+    fn provided_by(&self, service: &Service) -> Ref<'_, Provided> {
+        let name = service.name.as_str();
+        if !self.provided.borrow().contains_key(name) {
+            let stacks = Stacks::resolve(service, &self.resolver, &self.state, None, self.clients);
+            let mut resources = BTreeSet::new();
+            // A service that does not resolve creates nothing in this pass.
+            for stack in stacks.iter().flat_map(|stacks| &stacks.list) {
+                resources.extend(made_by(stack));
+                resources.extend(containers_of(stack.model()));
+            }
+            let resolution = match stacks {
+                Ok(stacks) if stacks.resolve_error.is_none() => Resolution::Resolved,
+                Ok(_) | Err(_) => Resolution::Unresolved,
+            };
+            self.provided.borrow_mut().insert(name.to_owned(), Provided { resources, resolution });
         }
-        let stacks = Stacks::resolve(service, &self.resolver, &self.state, None, self.clients);
-        let mut resources = BTreeSet::new();
-        // A service that does not resolve creates nothing in this pass.
-        for stack in stacks.iter().flat_map(|stacks| &stacks.list) {
-            resources.extend(made_by(stack));
-            resources.extend(containers_of(stack.model()));
-        }
-        resources.extend(
-            stacks.ok().is_none_or(|it| it.resolve_error.is_some()).then(|| UNRESOLVED.to_owned()),
-        );
-        let provides = resources.contains(resource);
-        self.provided.borrow_mut().insert(service.name.to_string(), resources);
-        provides
+        Ref::map(self.provided.borrow(), |all| &all[name])
     }
 }
 

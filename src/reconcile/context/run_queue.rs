@@ -11,6 +11,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use renew_core::config::Service;
+use renew_core::decide::plan::Resource;
 
 /// The most runs for repairs that one service can give another in a pass. A repair is needed when a
 /// run replaces a container whose namespaces the other service shares. Two services that share each
@@ -56,13 +57,28 @@ struct Lineup {
     is_closing: bool,
 }
 
-/// The resources through which a run can disturb another, such as `network NAME`.
+/// One thing through which a run can disturb another.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Contested {
+    Resource(Resource),
+    Project(String),
+    /// A lease group, by its name.
+    Lease(String),
+    /// All subnets of the host. A run that recreates a network owns them and every run uses them,
+    /// so that the old subnet is still free if a rollback needs it back.
+    Subnets,
+    /// Owned by a run that needs the consent of `pre_script` or of its peers to stop a container. A
+    /// consent is meant for one change at a time.
+    Consent,
+}
+
+/// The things through which a run can disturb another.
 #[derive(Debug, Default)]
 pub struct SharedResources {
     /// The resources that the run may change.
-    pub owns: BTreeSet<String>,
+    pub owns: BTreeSet<Contested>,
     /// The resources that it relies on.
-    pub uses: BTreeSet<String>,
+    pub uses: BTreeSet<Contested>,
 }
 
 impl SharedResources {
@@ -386,7 +402,8 @@ mod tests {
                 let mut parked = Vec::new();
                 while let Some(name) = queue.pop() {
                     let service = &services[name.parse::<usize>().unwrap()];
-                    let [owns, uses] = [0, 1].map(|at| [service[at].to_owned()].into());
+                    let [owns, uses] =
+                        [0, 1].map(|at| [super::Contested::Project(service[at].to_owned())].into());
                     queue.register_resources(&name, SharedResources { owns, uses });
                     assert!(!queue.is_deadlocked(&name), "{name} of {services:?}");
                     if queue.defer_if_related(&name) || queue.is_pending(service[3]) {

@@ -16,7 +16,7 @@
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
-use renew_core::decide::plan::{DangerKind, Desired, DesiredStack, changed_topology};
+use renew_core::decide::plan::{DangerKind, Desired, DesiredStack, Resource, changed_topology};
 use renew_core::state::Record;
 use renew_stacks::model::Model;
 
@@ -40,7 +40,8 @@ pub fn forget(
         // Each refusal is about one network or volume whose hash differs from git's.
         // `danger.topology` is its key in the map, such as `volume data`.
         for danger in changed_topology(stack, &memory) {
-            let Some(engine_name) = stack.real_names.get(&danger.topology) else { continue };
+            let Some(key) = &danger.topology else { continue };
+            let Some(engine_name) = stack.real_names.get(key) else { continue };
             let is_over = match danger.kind {
                 DangerKind::Volume => {
                     record.accepted.contains(&danger.fingerprint)
@@ -48,12 +49,12 @@ pub fn forget(
                 }
                 // A renamed network may still be in use under its old name.
                 _ => {
-                    !is_in_use(&danger.topology, stack, containers)
+                    !is_in_use(key, stack, containers)
                         && clients.engine()?.network(engine_name)?.is_none()
                 }
             };
             if is_over && let Some(project) = record.projects.get_mut(&stack.project) {
-                project.topology.remove(&danger.topology);
+                project.topology.remove(key);
             }
         }
     }
@@ -71,7 +72,7 @@ pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
     let all = project.services.values().flat_map(|past| Model::new(&past.definition).volumes());
     let released = Vec::from_iter(all.filter(|(_, volume)| !volume.is_external()));
     for (hash_key, engine_name) in &stack.real_names {
-        let Some(declared_key) = hash_key.strip_prefix("volume ") else { continue };
+        let Resource::Volume(declared_key) = hash_key else { continue };
         // Find the release's volume of this name. Of several, prefer the one with the same key.
         let namesakes =
             released.iter().copied().filter(|(_, volume)| volume.name() == Some(engine_name));
@@ -95,7 +96,7 @@ pub fn follow_volume_names(stack: &DesiredStack, record: &mut Record) {
 
 /// Returns true if a container that has not exited belongs to a compose service that declares the
 /// network with this key, such as `network default`.
-fn is_in_use(topology_key: &str, stack: &DesiredStack, containers: &[Container]) -> bool {
+fn is_in_use(topology_key: &Resource, stack: &DesiredStack, containers: &[Container]) -> bool {
     containers.iter().filter(|c| c.project == stack.project && c.state != State::Exited).any(|c| {
         let service = stack.services.get(&c.compose_service);
         service.is_some_and(|service| service.networks.contains(topology_key))

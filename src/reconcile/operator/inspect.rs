@@ -24,7 +24,7 @@ use renew_base::problem::Problem;
 use renew_base::secrets::{self, RunSecrets};
 use renew_clients::connections::Clients;
 use renew_core::config::{Config, Service};
-use renew_core::decide::plan::Changes;
+use renew_core::decide::plan::{Changes, Resource};
 use renew_core::decide::snapshots::Method;
 use renew_stacks::model::privileges::all_asked_paths;
 use renew_stacks::resolve::decrypt::{ReadBy, decrypt};
@@ -46,7 +46,7 @@ pub struct Inspection {
     pub services: Vec<(String, Result<ServiceFacts, Problem>)>,
     /// Maps an external network or volume to the service that seems to declare it, but does not
     /// resolve.
-    pub providers: BTreeMap<String, String>,
+    pub providers: BTreeMap<Resource, String>,
     /// The secrets of each service, which its facts may have in them.
     pub secrets: BTreeMap<String, RunSecrets>,
 }
@@ -85,9 +85,9 @@ pub struct StackFacts {
     /// Its compose services.
     pub services: BTreeSet<String>,
     /// The resources that it creates, as `network NAME` and `volume NAME`.
-    pub makes: BTreeSet<String>,
+    pub makes: BTreeSet<Resource>,
     /// The external resources that it needs, in the same form.
-    pub takes: BTreeSet<String>,
+    pub takes: BTreeSet<Resource>,
     /// The images that follow a registry.
     pub followed: BTreeSet<String>,
     /// The variables that nothing sets.
@@ -114,13 +114,13 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
         let unresolved = Vec::from_iter(
             config.here().zip(&services).filter(|(_, (_, facts))| facts.is_err()).map(|(it, _)| it),
         );
-        let needed: BTreeSet<&String> = services
+        let needed: BTreeSet<&Resource> = services
             .iter()
             .flat_map(|(_, facts)| facts)
             .flat_map(|it| &it.stacks)
             .flat_map(|it| &it.takes)
             .collect();
-        let provider = |resource: &String| {
+        let provider = |resource: &Resource| {
             Some((
                 resource.clone(),
                 unresolved.iter().find(|it| cx.seems_to_declare(it, resource))?.name.to_string(),
@@ -139,11 +139,11 @@ pub fn inspect(clients: &Clients<'_>, config: &Config) -> Result<Inspection, Pro
 }
 
 /// The external resources of a stack, with the networks that a `network_mode` names.
-fn needed_by(stack: &Stack) -> BTreeSet<String> {
+fn needed_by(stack: &Stack) -> BTreeSet<Resource> {
     let model = stack.model();
     let modes = model.services().filter_map(|(_, service)| named_in_mode(service));
     let mut needed = taken_by(stack);
-    needed.extend(modes.map(|name| format!("network {name}")));
+    needed.extend(modes.map(Resource::Network));
     needed
 }
 

@@ -12,7 +12,9 @@ use super::lookup::{Blocked, Preflight};
 use super::networks::{belongs_to, check_subnet};
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::{Container, NetworkInspected};
-use renew_core::decide::plan::{Danger, DangerKind, DesiredStack, Step, changed_topology};
+use renew_core::decide::plan::{
+    Danger, DangerKind, DesiredStack, Resource, Step, changed_topology,
+};
 use renew_core::state::Record;
 use renew_stacks::stack::Stack;
 
@@ -42,7 +44,9 @@ pub enum Recreation {
 pub fn find_changed<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s String)> {
     let changed = changed_topology(stack, &record.memory()).into_iter();
     let networks = changed.filter(|danger| danger.kind == DangerKind::Network);
-    networks.filter_map(|it| stack.real_names.get(&it.topology).map(|real| (it, real))).collect()
+    networks
+        .filter_map(|it| stack.real_names.get(it.topology.as_ref()?).map(|real| (it, real)))
+        .collect()
 }
 
 /// Examines the changed networks of a stack; none unless the actions create one of its containers.
@@ -63,8 +67,7 @@ pub fn examine(
     for (refusal, engine_name) in find_changed(desired, record) {
         let mut services_to_create =
             Vec::from_iter(candidates.iter().map(|it| it.name().to_owned()));
-        services_to_create
-            .retain(|name| desired.services[name].networks.contains(&refusal.topology));
+        services_to_create.retain(|name| refusal.is_about_any(&desired.services[name].networks));
         let returns_to_release =
             services_to_create.iter().any(|name| stack.kept_at_release.contains(name));
         // Nothing has to be removed if the network does not exist. The same holds for a network of
@@ -102,7 +105,7 @@ pub fn examine(
 
 /// The key of a changed network in the compose file.
 pub fn key_of(refusal: &Danger) -> &str {
-    refusal.topology.trim_start_matches("network ")
+    refusal.topology.as_ref().map_or("", Resource::name)
 }
 
 /// Finds the compose services that need a fixed address outside the subnets of a `network` that

@@ -7,7 +7,7 @@ use super::providers;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::net::http::Cidr;
 use renew_clients::docker::engine::{AddressPool, NetworkInspected};
-use renew_core::decide::plan::Step;
+use renew_core::decide::plan::{Resource, Step};
 use renew_stacks::model::variables::plain;
 use renew_stacks::model::views::{AddressBlock, NetworkView, ServiceView};
 
@@ -27,7 +27,7 @@ pub(super) fn check(
         && preflight.network(&name)?.is_none()
         && !may_come()
     {
-        return Ok(absent(preflight, candidate, "network", &name));
+        return Ok(absent(preflight, candidate, &Resource::Network(name)));
     }
     for key in candidate.declared.network_keys() {
         let definition = candidate.model().network(&key);
@@ -37,7 +37,7 @@ pub(super) fn check(
         // key, unless compose is new enough to use such a network as it is.
         let problem = match (definition.is_external(), found) {
             (true, None) if may_come() => None,
-            (true, None) => absent(preflight, candidate, "network", &name),
+            (true, None) => absent(preflight, candidate, &Resource::Network(name.clone())),
             (true, Some(_)) => None,
             (false, Some(found))
                 if !is_own(found, &key) && !candidate.stack.uses_foreign_networks() =>
@@ -62,7 +62,7 @@ pub(super) fn check_volumes(
 ) -> Result<Option<Problem>, Problem> {
     for name in candidate.model().external_volumes(candidate.declared) {
         if !preflight.clients.engine()?.has_volume(&name)? {
-            return Ok(absent(preflight, candidate, "volume", &name));
+            return Ok(absent(preflight, candidate, &Resource::Volume(name)));
         }
     }
     Ok(None)
@@ -72,15 +72,14 @@ pub(super) fn check_volumes(
 fn absent(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
-    kind: &str,
-    name: &str,
+    resource: &Resource,
 ) -> Option<Problem> {
-    let needs = format!("{} needs the external {kind} {name}", candidate.name());
-    let cause = if kind == "network" { Cause::NetworkMissing } else { Cause::VolumeMissing };
+    let needs = format!("{} needs the external {resource}", candidate.name());
+    let cause = if resource.is_network() { Cause::NetworkMissing } else { Cause::VolumeMissing };
     // Advise creating it by hand only if no stack creates it, since it would be in that stack's
     // way.
-    let Some(provider) = providers::find(preflight, kind, name) else {
-        let resolution = create_by_hand(kind, name);
+    let Some(provider) = providers::find(preflight, resource) else {
+        let resolution = create_by_hand(resource);
         return Some(Problem::engine(cause, format!("{needs}, which does not exist"), resolution));
     };
     let message = format!("{needs}, which {} has yet to create", provider.name);
@@ -88,9 +87,9 @@ fn absent(
 }
 
 /// The resolution for a missing external `network` or `volume` that no stack creates.
-pub fn create_by_hand(kind: &str, name: &str) -> String {
-    let restore = if kind == "network" { "" } else { ", or bring back the one with the data" };
-    format!("`docker {kind} create {name}`{restore}")
+pub fn create_by_hand(resource: &Resource) -> String {
+    let restore = if resource.is_network() { "" } else { ", or bring back the one with the data" };
+    format!("`docker {} create {}`{restore}", resource.kind(), resource.name())
 }
 
 /// Reports another network that occupies the subnet of a new `network`, which a compose service

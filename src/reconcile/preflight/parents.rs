@@ -6,7 +6,7 @@ use super::lookup::{Blocked, Candidate, Preflight};
 use super::providers;
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::ContainerId;
-use renew_core::decide::plan::{Parent, Shared, Step, is_name_of};
+use renew_core::decide::plan::{Parent, Resource, Shared, Step, is_name_of};
 use renew_stacks::model::sharing;
 use renew_stacks::model::variables::plain;
 use renew_stacks::model::views::ServiceView;
@@ -54,30 +54,33 @@ pub(super) fn check(
         };
         // A provider is another stack or service that creates the container. If it does so before
         // this container is created, nothing is wrong.
-        let (why, resolution) = match providers::find(preflight, "container", parent) {
-            Some(provider) if provider.is_in_time => continue,
-            Some(provider) => {
-                (format!("{why}, and {} makes it", provider.name), provider.resolution())
-            }
-            None => (why.to_owned(), format!("{fix}, or correct `{field}:` in the compose file")),
-        };
+        let (why, resolution) =
+            match providers::find(preflight, &Resource::Container(parent.to_owned())) {
+                Some(provider) if provider.is_in_time => continue,
+                Some(provider) => {
+                    (format!("{why}, and {} makes it", provider.name), provider.resolution())
+                }
+                None => {
+                    (why.to_owned(), format!("{fix}, or correct `{field}:` in the compose file"))
+                }
+            };
         let message = format!("{needs}, which {why}");
         return Ok(Some(Problem::engine(Cause::ContainerMissing, message, resolution)));
     }
     Ok(None)
 }
 
-/// Lists the needed containers that are not usable now, as `container NAME`.
+/// Lists the needed containers that are not usable now.
 pub(super) fn unavailable(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
-) -> Result<Vec<String>, Problem> {
+) -> Result<Vec<Resource>, Problem> {
     let mut lacking = Vec::new();
     for need in needs(candidate.declared) {
         if !will_start(preflight, &need.parent, &Blocked::new())
             && defect(preflight, &need)?.is_some()
         {
-            lacking.push(format!("container {}", need.parent));
+            lacking.push(Resource::Container(need.parent));
         }
     }
     Ok(lacking)

@@ -4,7 +4,7 @@
 //! that would be in the provider's way.
 
 use super::lookup::Preflight;
-use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::plan::{Resource, ServiceKey};
 use renew_stacks::stack::providers::made_by;
 
 /// A stack or service that creates a network, volume or container.
@@ -23,11 +23,10 @@ impl ResourceProvider {
 }
 
 /// Finds the provider of the network, volume or container that has this name in the engine.
-pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<ResourceProvider> {
-    let resource = format!("{kind} {name}");
+pub(super) fn find(preflight: &Preflight<'_>, resource: &Resource) -> Option<ResourceProvider> {
     // A stack of this very service is in time if the run creates one of its containers.
     let mut stacks = preflight.stacks.list.iter();
-    if let Some(stack) = stacks.find(|stack| made_by(stack).contains(&resource)) {
+    if let Some(stack) = stacks.find(|stack| made_by(stack).contains(resource)) {
         let is_in_time = stack.model().services().any(|(name, _)| {
             let key = ServiceKey::new(stack.project(), name);
             preflight.actions.iter().any(|action| action.makes() && action.belongs_to(&key))
@@ -38,7 +37,7 @@ pub(super) fn find(preflight: &Preflight<'_>, kind: &str, name: &str) -> Option<
     // not resolve is named too, but is never in time.
     let (cx, own) = preflight.in_pass?;
     let (other, is_in_time) = cx
-        .provider(own, &resource)
-        .or_else(|| Some((cx.unresolved_provider(&resource)?.name.to_string(), false)))?;
+        .provider(own, resource)
+        .or_else(|| Some((cx.unresolved_provider(resource)?.name.to_string(), false)))?;
     Some(ResourceProvider { name: format!("service {other}"), is_in_time })
 }

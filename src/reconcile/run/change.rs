@@ -450,7 +450,8 @@ fn note_network(record: &mut Record, stack: &DesiredStack, network: &ChangedNetw
         return;
     }
     // `topology` has the hash of the definition of each network and volume, by its key.
-    let (key, Some(project)) = (&network.refusal.topology, record.projects.get_mut(&stack.project))
+    let (Some(key), Some(project)) =
+        (&network.refusal.topology, record.projects.get_mut(&stack.project))
     else {
         return;
     };

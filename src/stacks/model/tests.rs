@@ -121,7 +121,7 @@ fn topology_and_numbers() {
     let web = json!({"deploy": {"replicas": 3}, "build": {"context": "."}});
     let whole = shop(web.clone());
     let model = Model::new(&whole);
-    let topology: Vec<String> = model.topology().into_keys().collect();
+    let topology: Vec<String> = model.topology().into_keys().map(String::from).collect();
     assert_eq!(topology, ["network default", "network other", "volume data"]);
     let desired = model.desired(
         "web",

@@ -15,7 +15,7 @@ use renew_base::text::decode::yaml_text;
 use renew_base::text::yaml::Yaml;
 use renew_clients::git::{EntryKind, Git, Listing, TreeEntry};
 use renew_core::config::discover::{StackFolder, file_in};
-use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::plan::{Resource, ServiceKey};
 use renew_core::state::{Record, ServiceRecord};
 
 /// A larger compose file is not read.
@@ -69,8 +69,9 @@ impl Outlines {
         // top-level volumes and networks.
         let mut recorded_names: BTreeSet<String> =
             record.services().map(|(key, _)| format!("service {}", key.service)).collect();
-        recorded_names
-            .extend(record.projects.values().flat_map(|past| past.topology.keys().cloned()));
+        recorded_names.extend(
+            record.projects.values().flat_map(|past| past.topology.keys().map(Resource::to_string)),
+        );
         let programs: BTreeSet<String> =
             record.services().map(|(key, past)| program(key, past)).collect();
         // Consider the folders that mention more than half of the images, and take the one that

@@ -31,7 +31,7 @@ use renew_clients::docker::engine::ContainerId;
 use renew_core::config::Service;
 use renew_core::config::value::choice::{Thing, Whole};
 use renew_core::config::value::privilege::Ask;
-use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::decide::plan::{Desired, Resource, ServiceKey};
 use renew_core::state::{Record, StateDir};
 
 /// Docker's default socket, with symbolic links resolved.
@@ -53,9 +53,9 @@ pub struct Contained {
     sockets: [PathBuf; 2],
     /// Resources that the stacks create, by engine name: `network NAME`, `volume NAME` and
     /// `container NAME`.
-    own_resources: BTreeSet<String>,
+    own_resources: BTreeSet<Resource>,
     /// Resources that are external or belong to another project, in the same form.
-    foreign_resources: BTreeSet<String>,
+    foreign_resources: BTreeSet<Resource>,
     /// Host folders that the containers can write. A path below one may have become a symbolic link
     /// by the time the engine follows it, which happens at every start.
     writable_folders: BTreeSet<PathBuf>,
@@ -129,16 +129,16 @@ impl Contained {
             .map(|it| it.project().to_owned())
             .collect();
         for resource in self.own_resources.clone() {
-            let Some((kind, name)) = resource.split_once(' ') else { continue };
+            let name = resource.name();
             // `None` means that the resource does not exist yet. A container is looked up only if a
             // compose service refers to it by name; otherwise its name gives access to nothing.
-            let labels = match kind {
-                "volume" => engine.volume_labels(name)?,
-                "network" => engine.network(name)?.map(|found| found.labels),
-                _ if is_joined(stacks, name) => {
+            let labels = match resource {
+                Resource::Volume(_) => engine.volume_labels(name)?,
+                Resource::Network(_) => engine.network(name)?.map(|found| found.labels),
+                Resource::Container(_) if is_joined(stacks, name) => {
                     engine.inspect(&ContainerId(name.to_owned()))?.map(|found| found.labels)
                 }
-                _ => None,
+                Resource::Container(_) | Resource::Unknown(_) => None,
             };
             // Compose labels each resource with the project that created it. Below, that project is
             // looked for among this service's stacks.
@@ -154,13 +154,15 @@ impl Contained {
                     Some(stack) if origin.is_configured(stack) => true,
                     // From here on a commit has chosen the project's name, and may have picked that
                     // of a stranger's project.
-                    Some(stack) if kind == "volume" => origin.has_used(stack, name)?,
+                    Some(stack) if resource.is_volume() => origin.has_used(stack, name)?,
                     Some(stack) => service.has_project_of_folder || origin.has_deployed(stack),
                 };
             if !is_own {
                 self.own_resources.remove(&resource);
                 self.foreign_resources.insert(resource);
-            } else if kind == "volume" && !stacks.iter().all(|stack| origin.is_configured(stack)) {
+            } else if resource.is_volume()
+                && !stacks.iter().all(|stack| origin.is_configured(stack))
+            {
                 // A commit has named a project, so later runs will ask for proof that the service
                 // has used this volume. `note_volumes` stores that proof.
                 self.claimed_volumes.insert(name.to_owned());
@@ -249,7 +251,8 @@ impl Contained {
                 }
                 // Using one of the service's own networks, volumes or containers is no request.
                 Ask::One(thing, name)
-                    if self.own_resources.contains(&format!("{} {name}", thing.word())) => {}
+                    if as_resource(*thing, name)
+                        .is_some_and(|it| self.own_resources.contains(&it)) => {}
                 _ => asked.extend([ask]),
             }
         }
@@ -258,7 +261,7 @@ impl Contained {
 
     /// Returns true if the containers of the service may join a network.
     pub fn may_join(&self, network: &str) -> bool {
-        self.own_resources.contains(&format!("network {network}"))
+        self.own_resources.contains(&Resource::Network(network.to_owned()))
             || self.allows(&Ask::One(Thing::Network, network.to_owned()))
     }
 
@@ -342,11 +345,27 @@ fn has_parent_dir(path: &Path) -> bool {
 }
 
 /// Lists the networks and volumes that a model creates, by engine name.
-fn made_by(model: Model<'_>) -> BTreeSet<String> {
+fn made_by(model: Model<'_>) -> BTreeSet<Resource> {
     // `real_names` maps a key such as `volume data` to the engine's name, `shop_data`. The result
     // is then `volume shop_data`.
     let named = model.real_names().into_iter().filter(|(_, real)| is_ordinary_name(real));
-    named.filter_map(|(key, real)| Some(format!("{} {real}", key.split_once(' ')?.0))).collect()
+    named
+        .map(
+            |(key, real)| {
+                if key.is_volume() { Resource::Volume(real) } else { Resource::Network(real) }
+            },
+        )
+        .collect()
+}
+
+/// The network, volume or container that a request names, if it names one.
+fn as_resource(thing: Thing, name: &str) -> Option<Resource> {
+    match thing {
+        Thing::Container => Some(Resource::Container(name.to_owned())),
+        Thing::Network => Some(Resource::Network(name.to_owned())),
+        Thing::Volume => Some(Resource::Volume(name.to_owned())),
+        _ => None,
+    }
 }
 
 /// Returns false for names with a special meaning to the engine: `host`, `container:…`, a path.
@@ -357,16 +376,11 @@ fn is_ordinary_name(name: &str) -> bool {
 }
 
 /// Lists the external networks and volumes of a model, by engine name.
-fn external(model: Model<'_>) -> Vec<String> {
-    let mut resources = Vec::new();
-    for (section, kind) in [("networks", "network"), ("volumes", "volume")] {
-        for (key, entry) in model.section(section) {
-            if entry["external"] == true {
-                resources.push(format!("{kind} {}", model.real_name(section, key)));
-            }
-        }
-    }
-    resources
+fn external(model: Model<'_>) -> Vec<Resource> {
+    let networks = model.networks().filter(|(_, it)| it.is_external());
+    let volumes = model.volumes().filter(|(_, it)| it.is_external());
+    let networks = networks.map(|(key, _)| Resource::Network(model.network_name(key)));
+    networks.chain(volumes.map(|(key, _)| Resource::Volume(model.volume_name(key)))).collect()
 }
 
 /// Returns true if a compose service refers to the container by name.

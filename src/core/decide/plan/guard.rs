@@ -179,7 +179,7 @@ fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
         if action.starts_again() || (action.reason.is_in_sync() && action.image.running.is_some()) {
             action.step = Step::Recreate;
             action.reason = Reason::Config;
-            action.explain(Gist::Other, format!("{} changed", network.topology));
+            action.explain(Gist::Other, format!("{} changed", network.topology_in_words()));
             action.containers.clear();
         }
     }
@@ -213,7 +213,7 @@ fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, obse
     for action in actions.iter_mut().filter(|action| network.is_caused_by(action)) {
         let why = format!(
             "topology: {} changed, and {name}, which is on it, cannot be recreated now",
-            network.topology
+            network.topology_in_words()
         );
         refuse(action, network, &why, "");
     }
@@ -222,7 +222,7 @@ fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, obse
 fn is_on(action: &Action, network: &Danger, desired: &Desired) -> bool {
     let key = action.key();
     let mut declared = desired.stacks.iter().filter_map(|stack| stack.service(&key));
-    declared.any(|service| service.networks.contains(&network.topology))
+    declared.any(|service| network.is_about_any(&service.networks))
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod leaving;
 mod limits;
 mod mounts;
 mod policy;
+mod resource;
 mod sharing;
 mod stop_tool;
 mod ties;
@@ -43,6 +44,7 @@ pub use policy::{
     Builder, Changes, EnvRestart, Fetch, FilesAction, Heal, Lifetime, Orphans, Policy, RecreateOn,
     Tenure,
 };
+pub use resource::Resource;
 pub use sharing::{Join, Joined, Parent, Shared, Tie};
 pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};

@@ -31,7 +31,7 @@ pub(super) fn service() -> DesiredService {
         files: BTreeMap::new(),
         env: Some("v1".into()),
         mounts: Mounts::default(),
-        networks: ["network default".to_owned()].into(),
+        networks: [Resource::Network("default".into())].into(),
         lifetime: Lifetime::Lasting,
         policy: Policy::default(),
         container_name: None,
@@ -44,8 +44,8 @@ pub(super) fn world() -> World {
         sealed: Vec::new(),
         project: "p".into(),
         services: BTreeMap::from([("s".to_owned(), service())]),
-        topology: BTreeMap::from([("network default".to_owned(), "n".to_owned())]),
-        real_names: BTreeMap::from([("network default".to_owned(), "p_default".to_owned())]),
+        topology: BTreeMap::from([(Resource::Network("default".into()), "n".to_owned())]),
+        real_names: BTreeMap::from([(Resource::Network("default".into()), "p_default".to_owned())]),
         takes: BTreeSet::new(),
         makes: BTreeSet::new(),
         directory: "/srv/p".into(),
@@ -133,6 +133,7 @@ pub(super) fn decide(change: impl FnOnce(&mut World)) -> String {
     actions.iter().map(words).collect::<Vec<_>>().join("; ")
 }
 
+use crate::decide::plan::Resource;
 use ContainerState::{Absent, Exited, Paused, Running, Stopped};
 
 #[test]

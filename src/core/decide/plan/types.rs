@@ -12,6 +12,7 @@ use super::policy::{Changes, Lifetime, Orphans, Policy, Tenure};
 use super::sharing::{Join, Tie};
 use super::stop_tool::StopTool;
 use super::unmounted::UnmountedData;
+use crate::decide::plan::Resource;
 use crate::decide::version::VersionChange;
 
 /// The state that git declares, resolved by compose.
@@ -117,14 +118,14 @@ pub struct DesiredStack {
     pub project: String,
     /// Its active compose services.
     pub services: BTreeMap<String, DesiredService>,
-    /// SHA-256 per top-level network and volume, keyed `network NAME` and `volume NAME`.
-    pub topology: BTreeMap<String, String>,
+    /// SHA-256 per top-level network and volume, by its key in the compose file.
+    pub topology: BTreeMap<Resource, String>,
     /// The engine's names of the networks and volumes in `topology`.
-    pub real_names: BTreeMap<String, String>,
-    /// The external networks and volumes it uses, by engine name: `network NAME`, `volume NAME`.
-    pub takes: BTreeSet<String>,
+    pub real_names: BTreeMap<Resource, String>,
+    /// The external networks and volumes it uses, by engine name.
+    pub takes: BTreeSet<Resource>,
     /// The networks and volumes it creates, in the form of `takes`.
-    pub makes: BTreeSet<String>,
+    pub makes: BTreeSet<Resource>,
     /// The directory that its containers belong to.
     pub directory: String,
     /// The compose services in which an unset variable leaves a mount path or a password blank.
@@ -182,7 +183,7 @@ pub struct DesiredService {
     /// The declared mounts.
     pub mounts: Mounts,
     /// The networks it is in, keyed as [`DesiredStack::topology`].
-    pub networks: BTreeSet<String>,
+    pub networks: BTreeSet<Resource>,
     /// Long-running or one-shot.
     pub lifetime: Lifetime,
     /// The operator's settings for it.
@@ -219,7 +220,7 @@ impl Memory {
 #[derive(Debug, Clone, Default)]
 pub struct ProjectMemory {
     /// As [`DesiredStack::topology`].
-    pub topology: BTreeMap<String, String>,
+    pub topology: BTreeMap<Resource, String>,
     /// By compose service.
     pub services: BTreeMap<String, ServiceMemory>,
 }

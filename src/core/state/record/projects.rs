@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::decide::plan::{MountSource, ServiceKey};
+use crate::decide::plan::{MountSource, Resource, ServiceKey};
 use crate::state::storage::file::is_zero;
 use renew_base::sys::net::ports::InnerPorts;
 
@@ -18,7 +18,7 @@ pub type Projects = BTreeMap<String, ProjectRecord>;
 pub struct ProjectRecord {
     /// SHA-256 per top-level network and volume.
     #[serde(default)]
-    pub topology: BTreeMap<String, String>,
+    pub topology: BTreeMap<Resource, String>,
     /// By compose service.
     #[serde(default)]
     pub services: BTreeMap<String, ServiceRecord>,
@@ -203,15 +203,10 @@ impl ServiceRecord {
     }
 }
 
-/// Returns true if a key of [`ProjectRecord::topology`] stands for a network.
-pub fn is_network(key: &str) -> bool {
-    key.starts_with("network ")
-}
-
 /// Gives the `projects` of another release the `present` networks, which stay until a run recreates them.
 pub fn keep_networks(projects: &mut Projects, present: &Projects) {
     for (name, project) in projects {
-        for (key, hash) in project.topology.iter_mut().filter(|(key, _)| is_network(key)) {
+        for (key, hash) in project.topology.iter_mut().filter(|(key, _)| key.is_network()) {
             if let Some(now) = present.get(name).and_then(|it| it.topology.get(key)) {
                 hash.clone_from(now);
             }

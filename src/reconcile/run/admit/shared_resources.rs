@@ -7,20 +7,13 @@
 //! waits for an unfinished run if one of the two owns a resource that the other owns or uses.
 
 use crate::apply::changed_networks;
-use crate::context::run_queue::SharedResources;
+use crate::context::run_queue::{Contested, SharedResources};
 use crate::preflight::quorum_gate::stops;
 use crate::report::Gate;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
-use renew_core::decide::plan::{Parent, Step};
+use renew_core::decide::plan::{Parent, Resource, Step};
 use renew_stacks::stack::providers::containers_of;
-
-/// Stands for all subnets of the host. A run that recreates a network owns it and every run uses
-/// it, so that the old subnet is still free if a rollback needs it back.
-const SUBNETS: &str = "subnets";
-/// Owned by a run that needs the consent of `pre_script` or of its peers to stop a container. A
-/// consent is meant for one change at a time.
-const CONSENT: &str = "consent";
 
 /// Registers the resources of this run. Returns true if the run has to begin again once a related
 /// run of its pass has ended.
@@ -43,25 +36,25 @@ pub fn follows_another_run(scope: RunScope<'_>, plan: &Plan) -> bool {
 fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     let Plan { target, observation, actions, .. } = plan;
     let SharedResources { mut owns, mut uses } = SharedResources::default();
-    uses.insert(SUBNETS.to_owned());
+    uses.insert(Contested::Subnets);
     for project in target.stacks.projects() {
         if changed_networks::changes_topology(&target.desired, &observation.record, &project) {
-            owns.insert(SUBNETS.to_owned());
+            owns.insert(Contested::Subnets);
         }
-        owns.insert(format!("project {project}"));
+        owns.insert(Contested::Project(project));
     }
     for stack in &target.stacks.list {
-        owns.extend(containers_of(stack.model()));
+        owns.extend(containers_of(stack.model()).into_iter().map(Contested::Resource));
     }
     // Both git's version and the effective one count, which differ if a change waits. A stack
     // `makes` its own networks and volumes, and `takes` the external ones. A tie is a shared
     // namespace or `volumes_from`.
     for stack in target.desired.stacks.iter().chain(&target.effective().stacks) {
-        owns.extend(stack.makes.iter().cloned());
-        uses.extend(stack.takes.iter().cloned());
+        owns.extend(stack.makes.iter().cloned().map(Contested::Resource));
+        uses.extend(stack.takes.iter().cloned().map(Contested::Resource));
         for tie in stack.services.values().flat_map(|service| &service.ties) {
             if let Parent::Container(name) = &tie.parent {
-                uses.insert(format!("container {name}"));
+                uses.insert(Contested::Resource(Resource::Container(name.clone())));
             }
         }
     }
@@ -71,11 +64,11 @@ fn resources(scope: RunScope<'_>, plan: &Plan) -> SharedResources {
     // this pass is just replacing a peer, so a refused run waits for the consent too.
     let is_refused = plan.gate(scope).decision() == Gate::Refused;
     if is_refused || needs_consent && actions.iter().any(|action| stops(action, observation)) {
-        owns.insert(CONSENT.to_owned());
+        owns.insert(Contested::Consent);
     }
     // Services of one lease group would refuse each other.
     if actions.iter().any(|action| stops(action, observation)) {
-        owns.extend(service.lease.iter().map(|lease| format!("lease {}", lease.group)));
+        owns.extend(service.lease.iter().map(|lease| Contested::Lease(lease.group.to_string())));
     }
     SharedResources { owns, uses }
 }

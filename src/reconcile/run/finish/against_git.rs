@@ -250,7 +250,8 @@ impl Ending<'_> {
     /// change undone.
     fn left_network(&self, key: &ServiceKey) -> Option<String> {
         let Plan { target, observation, .. } = self.plan;
-        networks::left_behind(&target.desired, observation, key).map(|danger| danger.topology)
+        networks::left_behind(&target.desired, observation, key)
+            .map(|danger| danger.topology_in_words())
     }
 
     /// Returns true if git declares the compose service otherwise than the release has it.

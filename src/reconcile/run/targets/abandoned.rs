@@ -146,7 +146,7 @@ impl LeftVolume {
             kind: DangerKind::MountMoved,
             project: heir.project.clone(),
             services: [heir.service.clone()].into(),
-            topology: String::new(),
+            topology: None,
             description: format!(
                 "it would start without the data that {old} of project {project} has at {target}, in the \
                  anonymous volume {volume}"

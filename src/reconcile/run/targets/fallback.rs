@@ -20,7 +20,7 @@ use renew_core::decide::plan::{
     Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
     Observed, ServiceKey, Step, dangers, plan, put_off, resting,
 };
-use renew_core::state::{Record, is_network};
+use renew_core::state::Record;
 use renew_stacks::model::storage::data::is_anonymous;
 use renew_stacks::stack::Stacks;
 
@@ -115,7 +115,7 @@ impl Fallback {
         // Forget the recorded networks, so that no changed network stops a release from coming
         // back. See `apply::changed_networks`.
         for project in healing_memory.projects.values_mut() {
-            project.topology.retain(|key, _| !is_network(key));
+            project.topology.retain(|key, _| !key.is_network());
         }
         // In this copy of what the fallback declares, a compose service that waits without being
         // restored ignores drift, so its running containers stay.

@@ -61,7 +61,7 @@ impl<'m> NetworkView<'m> {
 
 /// A top-level volume.
 #[derive(Clone, Copy)]
-pub struct VolumeView<'m>(&'m Value);
+pub struct VolumeView<'m>(pub(crate) &'m Value);
 
 impl<'m> VolumeView<'m> {
     /// Wraps an entry of a model's `volumes`.

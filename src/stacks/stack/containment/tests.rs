@@ -30,7 +30,7 @@ fn tree(dir: &Path) -> Contained {
         closed: vec![top.join(".git"), top.join(".renew")],
         sockets: [real(dir).join("run/docker.sock"), "/no/such".into()],
         own_resources: BTreeSet::from(
-            ["volume p_v", "network p_default", "container p-db-1"].map(str::to_owned),
+            ["volume p_v", "network p_default", "container p-db-1"].map(|it| it.to_owned().into()),
         ),
         foreign_resources: BTreeSet::new(),
         writable_folders: BTreeSet::from([top.join("web/written")]),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::plan::Resource;
 use crate::decide::plan::action::{Action, Reason, Step};
 use crate::decide::plan::unmounted::Database;
 
@@ -18,8 +19,8 @@ pub struct Danger {
     pub project: String,
     /// The compose services whose change is refused. Empty means all, removals included.
     pub services: BTreeSet<String>,
-    /// The network or volume, as in `network default`; empty for other kinds.
-    pub topology: String,
+    /// The network or volume, by its key in the compose file. Other kinds have none.
+    pub topology: Option<Resource>,
     /// A description of the change.
     pub description: String,
     /// Advice for the operator.
@@ -98,6 +99,16 @@ impl DangerKind {
 }
 
 impl Danger {
+    /// Its network or volume in words, as in `network default`. Empty for other kinds.
+    pub fn topology_in_words(&self) -> String {
+        self.topology.as_ref().map(Resource::to_string).unwrap_or_default()
+    }
+
+    /// Returns true if it is about one of these `networks`.
+    pub fn is_about_any(&self, networks: &BTreeSet<Resource>) -> bool {
+        self.topology.as_ref().is_some_and(|it| networks.contains(it))
+    }
+
     /// Its key and description, with the compose service if it is about one.
     pub fn describe(&self) -> String {
         let only = self.services.first().filter(|_| self.services.len() == 1);

@@ -6,6 +6,7 @@ use super::danger::{Danger, DangerKind, MOVE_DATA};
 use super::removal::{removal, scaled_to_zero};
 use super::renamed::renamed_project;
 use super::unmounted::unmounted_databases;
+use crate::decide::plan::Resource;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
@@ -115,7 +116,7 @@ fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Danger {
         kind: DangerKind::MountMoved,
         project: key.project.clone(),
         services: BTreeSet::from([key.service.clone()]),
-        topology: String::new(),
+        topology: None,
         description: format!("{target} is {from} and would be {to}"),
         way_out: MOVE_DATA.to_owned(),
         fingerprint: format!("{}: {from} -> {to}", of_mount(key, target)),
@@ -132,7 +133,7 @@ fn moved_by_images(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
             kind: DangerKind::VolumeMoved,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
-            topology: String::new(),
+            topology: None,
             description: format!(
                 "the data is mounted at {from}, and the new image has its VOLUME at {to} instead, \
                  which would begin empty"
@@ -170,7 +171,7 @@ fn blank_first_starts(
             kind: DangerKind::UnsetVariable,
             project: stack.project.clone(),
             services: dependents.chain([name]).cloned().collect(),
-            topology: String::new(),
+            topology: None,
             description: format!("the first start of {name} needs {variables}, which nothing sets"),
             way_out: format!("{advice}; or if it may be blank"),
             fingerprint: format!("unset_variable {}/{name}: {variables}", stack.project),
@@ -185,7 +186,7 @@ fn encrypted_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
         kind: if *replaces_plain { DangerKind::SealedInPlace } else { DangerKind::SealedSecret },
         project: stack.project.clone(),
         services: dependents.iter().chain([service]).cloned().collect(),
-        topology: String::new(),
+        topology: None,
         description: format!("{service} would get {file} as it is, encrypted with sops"),
         way_out: "set \"decrypt_files\": true and a decrypt_command; or if the program decrypts it"
             .to_owned(),
@@ -201,7 +202,7 @@ fn lacking_builds(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
             kind: DangerKind::UntrackedFiles,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
-            topology: String::new(),
+            topology: None,
             description: format!(
                 "its image was built by hand, and renew would build it without {files}"
             ),
@@ -222,7 +223,7 @@ fn made_otherwise(stack: &DesiredStack, memory: &Memory, observed: &Observed) ->
             kind: DangerKind::MadeOtherwise,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
-            topology: String::new(),
+            topology: None,
             description: format!("made {how}, which a new container would not be"),
             way_out: "commit the settings that you want to keep".to_owned(),
             fingerprint: format!("made_otherwise {}/{name}: {how}", stack.project),
@@ -240,7 +241,7 @@ fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
             kind: DangerKind::NotAllowed,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
-            topology: String::new(),
+            topology: None,
             fingerprint: format!("not_allowed {}/{name}: {asked}", stack.project),
             description: asked,
             way_out: "take it out of the compose file, or add it to `contained.allow`".to_owned(),
@@ -259,7 +260,7 @@ pub fn exposing(stack: &DesiredStack) -> Vec<Danger> {
             kind: DangerKind::ExposesRepository,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
-            topology: String::new(),
+            topology: None,
             description: format!("it could write {directory}"),
             way_out:
                 "mount less, or add `:ro`; or if the container may take over this host".to_owned(),
@@ -297,8 +298,8 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
         let Some(before) = past.topology.get(name).filter(|before| *before != hash) else {
             continue;
         };
-        let real = stack.real_names.get(name).map_or(name.as_str(), String::as_str);
-        let (kind, description, way_out) = if name.starts_with("volume ") {
+        let real = stack.real_names.get(name).cloned().unwrap_or_else(|| name.to_string());
+        let (kind, description, way_out) = if name.is_volume() {
             (
                 DangerKind::Volume,
                 format!("{name} ({real}) is declared differently now; the existing one is kept"),
@@ -321,7 +322,7 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             kind,
             project: stack.project.clone(),
             services: stack.services.keys().cloned().collect(),
-            topology: name.clone(),
+            topology: Some(name.clone()),
             description,
             way_out,
             fingerprint: topology_fingerprint(&stack.project, name, before, hash),
@@ -331,7 +332,7 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
 }
 
 /// The fingerprint of the change of a network or a volume `from` one definition `to` another.
-pub fn topology_fingerprint(project: &str, name: &str, from: &str, to: &str) -> String {
+pub fn topology_fingerprint(project: &str, name: &Resource, from: &str, to: &str) -> String {
     format!("topology {project} {name}: {from} -> {to}")
 }
 
@@ -398,7 +399,7 @@ fn mismatch(stack: &DesiredStack, other: &str) -> Danger {
         kind: DangerKind::ProjectMismatch,
         project: project.clone(),
         services: BTreeSet::new(),
-        topology: String::new(),
+        topology: None,
         description: format!(
             "containers of project {project} belong to {other}, not to {directory}"
         ),

@@ -44,7 +44,7 @@ pub fn renamed_project(
             kind,
             project: project.to_owned(),
             services,
-            topology: String::new(),
+            topology: None,
             description,
             way_out: format!("{keep}; or {MOVE_DATA}"),
             fingerprint: renamed.fingerprint(),

@@ -8,6 +8,7 @@ use super::super::{
     ServiceKey, dangers, plan, wanted, withholds,
 };
 
+use crate::decide::plan::Resource;
 use ContainerState::{Absent, Exited, Paused, Running};
 
 fn volume(name: &str) -> MountSource {
@@ -255,7 +256,7 @@ fn a_project_of_another_directory_is_left_alone() {
 
 fn network_moves(w: &mut World) {
     let topology = &mut w.desired.stacks[0].topology;
-    topology.insert("network default".into(), "other".into());
+    topology.insert(Resource::Network("default".into()), "other".into());
 }
 
 #[test]
@@ -277,7 +278,7 @@ fn a_moved_topology_is_not_applied_in_part() {
     assert_eq!(
         decide(|w| {
             let topology = &mut w.desired.stacks[0].topology;
-            topology.insert("volume extra".into(), "v".into());
+            topology.insert(Resource::Volume("extra".into()), "v".into());
             w.only(Running, "old");
         }),
         "recreate image",
@@ -286,7 +287,7 @@ fn a_moved_topology_is_not_applied_in_part() {
     assert_eq!(accepted(drifts, |_| {}), "recreate image");
     let again = |w: &mut World| {
         let topology = &mut w.desired.stacks[0].topology;
-        topology.insert("network default".into(), "a third".into());
+        topology.insert(Resource::Network("default".into()), "a third".into());
     };
     assert_eq!(accepted(drifts, again), "none refused");
 }

@@ -21,7 +21,7 @@ pub fn unmounted_databases(desired: &Desired, observed: &Observed) -> Vec<Danger
                 kind: DangerKind::DataInContainer,
                 project: key.project.clone(),
                 services: staying_with(key, desired),
-                topology: String::new(),
+                topology: None,
                 description: format!(
                     "{database} lies outside every mount, and would be deleted with the container of {}",
                     key.service

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::decide::effective_version::{WaitList, Waiter, Why};
 
+use crate::decide::plan::Resource;
 use ContainerState::{Exited, Paused, Running, Stopped};
 
 /// The details of all actions, after changing the world.
@@ -211,7 +212,7 @@ fn wishes() -> Vec<Wish> {
         (
             |w| {
                 let topology = &mut w.desired.stacks[0].topology;
-                topology.insert("network default".into(), "other".into());
+                topology.insert(Resource::Network("default".into()), "other".into());
                 w.only(Running, "old");
             },
             "none refused",

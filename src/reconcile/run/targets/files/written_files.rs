@@ -47,7 +47,7 @@ fn danger_of(
         kind: DangerKind::WrittenFile,
         project: users.first().map(|key| key.project.clone()).unwrap_or_default(),
         services: users.into_iter().map(|key| key.service).collect(),
-        topology: String::new(),
+        topology: None,
         description: format!(
             "{path} was written on this host, and would be saved and replaced by git's content"
         ),
