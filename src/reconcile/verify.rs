@@ -47,6 +47,7 @@ use renew_clients::docker::engine::{ContainerId, Inspected, State};
 use renew_clients::wait::{Halt, PAUSE_MAX, Resumable, WaitReason};
 use renew_core::decide::answers::Phase;
 use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::verdict::symptom::Symptom;
 use renew_core::decide::verdict::{Period, RESTARTS_MAX, Ruling, STEADY, Sign, Time, judge};
 use subject::Subject;
 use track::Track;
@@ -351,12 +352,12 @@ fn not_started(name: &str, seen: &Inspected) -> Verdict {
         }
         // The container itself exists, so "vanished" refers to another container that it needs.
         (_, Some((cause, hint))) if cause != Cause::Vanished => {
-            bad(cause, format!("{name} cannot be started: {error}"), hint)
+            bad(cause, format!("{name} {}: {error}", Symptom::CannotStart), hint)
         }
         (_, _) => {
             let resolution = "correct its command, user or image; if the host starts no other \
                               container either, see `journalctl -u docker`";
-            bad(Cause::CannotStart, format!("{name} cannot be started: {error}"), resolution)
+            bad(Cause::CannotStart, format!("{name} {}: {error}", Symptom::CannotStart), resolution)
         }
     }
 }

@@ -5,6 +5,7 @@ pub mod activity;
 pub mod excuse;
 pub mod exits;
 pub mod readiness;
+pub mod symptom;
 #[cfg(test)]
 mod tests;
 

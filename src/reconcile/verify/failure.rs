@@ -10,6 +10,7 @@ use renew_clients::docker::engine::{ContainerId, Inspected, has_oom_event, log_t
 use renew_core::config::value::duration::show;
 use renew_core::decide::plan::Lifetime;
 use renew_core::decide::verdict::Sign;
+use renew_core::decide::verdict::symptom::Symptom;
 
 /// An earlier kill for lack of memory does not explain a present failure.
 const MEMORY_WITHIN: TimeDelta = TimeDelta::minutes(10);
@@ -39,8 +40,9 @@ pub(super) fn describe(
         Sign::NotYetHealthy => (
             Cause::Unhealthy,
             format!(
-                "{name} runs and its health check fails, still after {}; if it needs longer, raise \
+                "{name} {}, still after {}; if it needs longer, raise \
                  verify.timeout or the start_period of the check",
+                Symptom::FailsItsCheck,
                 show(timeout)
             ),
         ),
@@ -50,9 +52,10 @@ pub(super) fn describe(
         Sign::NotListening(port) => (
             Cause::NotListening,
             format!(
-                "{name} runs and does not listen on port {port} as it did before, still after {} \
+                "{name} {} on port {port} as it did before, still after {} \
                  (its loopback address does not count); if that is meant, take the port out of the \
                  compose file, and if it only needs longer, raise verify.timeout",
+                Symptom::DoesNotListen,
                 show(timeout)
             ),
         ),
@@ -77,8 +80,9 @@ pub(super) fn describe(
 /// The words for a compose service that lacks the `port` to which its new labels send Traefik.
 pub fn misrouted(name: &str, port: u16) -> String {
     format!(
-        "{name} runs and does not listen on port {port}, to which its labels now send Traefik; \
-         correct its `loadbalancer.server.port`"
+        "{name} {} on port {port}, to which its labels now send Traefik; \
+         correct its `loadbalancer.server.port`",
+        Symptom::DoesNotListen
     )
 }
 
@@ -88,13 +92,13 @@ pub fn restarting(name: &str, container: &str, code: i64) -> Problem {
         0 => String::new(),
         code => format!(" (exit code {code})"),
     };
-    let message = format!("{name} restarts over and over{code}");
+    let message = format!("{name} {}{code}", Symptom::Restarts);
     Problem::engine(Cause::Restarting, message, look_at_logs(container))
 }
 
 /// The problem of a compose service whose `container` has turned unhealthy.
 pub fn unhealthy(name: &str, container: &str) -> Problem {
-    let message = format!("{name} runs and its health check fails");
+    let message = format!("{name} {}", Symptom::FailsItsCheck);
     Problem::engine(Cause::Unhealthy, message, look_at_logs(container))
 }
 

@@ -110,9 +110,12 @@ fn sites(stored: &ServiceStatus) -> impl Iterator<Item = String> {
 
 /// The summary of a change, in which its commit is a link.
 fn with_commit(status: &HostStatus, entry: &HistoryEntry) -> String {
+    if entry.beside_git {
+        return summary(entry);
+    }
     let id = entry.cause_commit();
-    let linked = format!(": {}", commit(id, status.page_of(id)));
-    summary(entry).replacen(&format!(": {}", short_id(id)), &linked, 1)
+    let (outcome, causes) = (escape(&outcome(entry)), escape(&causes(entry).join("; ")));
+    format!("{outcome}: {} {causes}", commit(id, status.page_of(id)))
 }
 
 fn last_change(status: &HostStatus, entry: &HistoryEntry) -> String {
@@ -138,17 +141,30 @@ fn quotes(all: &[ContainerEvidence]) -> String {
 
 /// The time, result and causes of a change.
 pub(super) fn summary(entry: &HistoryEntry) -> String {
+    let (outcome, causes) = (outcome(entry), causes(entry));
+    escape(&match causes.join("; ") {
+        all if !entry.beside_git => format!("{outcome}: {} {all}", short_id(entry.cause_commit())),
+        _ if causes.is_empty() => outcome,
+        all => format!("{outcome}: {all}"),
+    })
+}
+
+/// The time and the result of a change.
+fn outcome(entry: &HistoryEntry) -> String {
+    format!("{}, {}", minute(entry.last_at), entry.result.to_string().replace('_', " "))
+}
+
+/// The causes of a change. If it has a commit, its subject comes first.
+fn causes(entry: &HistoryEntry) -> Vec<String> {
     let mut causes = entry.causes.clone();
     if !entry.beside_git {
         let subject = entry.subject.as_deref().unwrap_or_default();
         let author = entry.author.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
-        causes.insert(0, format!("{} {subject}{author}", short_id(entry.cause_commit())));
+        causes.insert(0, format!("{subject}{author}"));
     }
     causes.extend(entry.actions.iter().filter_map(|it| it.image.step()));
     causes.extend((!entry.set_aside.is_empty()).then(|| "its data went back".to_owned()));
-    let result = entry.result.to_string().replace('_', " ");
-    let colon = if causes.is_empty() { "" } else { ": " };
-    escape(&format!("{}, {result}{colon}{}", minute(entry.last_at), causes.join("; ")))
+    causes
 }
 
 fn action(action: &PastAction) -> String {

@@ -5,6 +5,7 @@ use crate::status::time::localize;
 use renew_base::secrets::hide;
 use renew_base::text::sanitize::{one_line, short_id};
 use renew_core::config::{Config, hints};
+use renew_core::decide::verdict::symptom::Symptom;
 use renew_core::decide::version::is_releases;
 
 /// Marks up the texts that stand beside the cards, which have the next commands.
@@ -25,15 +26,12 @@ impl<'a> Aside<'a> {
     }
 }
 
-/// Words the failure of a container that is gone by now.
+/// Words the failure of a container that is gone by now. Its details, such as an exit code, are stored
+/// only in its `message`, so that is kept, with another tense.
 pub(super) fn in_the_past(message: &str) -> String {
-    const TENSES: [(&str, &str); 4] = [
-        (" restarts over and over", " kept restarting"),
-        (" runs and its health check fails", " ran and failed its health check"),
-        (" runs and does not listen", " ran and did not listen"),
-        (" cannot be started", " could not be started"),
-    ];
-    TENSES.iter().fold(message.to_owned(), |text, (now, then)| text.replace(now, then))
+    Symptom::ALL.iter().fold(message.to_owned(), |text, symptom| {
+        text.replace(&format!(" {symptom}"), &format!(" {}", symptom.in_the_past()))
+    })
 }
 
 /// The short id of a commit, as a link if it has a `page`.

@@ -34,6 +34,7 @@ use renew_core::decide::answers::Phase;
 use renew_core::decide::needs::DECLARED;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::verdict::activity::Work;
+use renew_core::decide::verdict::symptom::Symptom;
 use renew_core::state::Record;
 use renew_stacks::stack::declared;
 
@@ -278,7 +279,7 @@ fn lack(
             format!("{name} does not listen on port {port} as it did before")
         }
         (Cause::Unhealthy, _, Some(check)) => {
-            format!("{name} runs and its health check fails: {}", name_of(check))
+            format!("{name} {}: {}", Symptom::FailsItsCheck, name_of(check))
         }
         _ => verdict.message.clone(),
     };
