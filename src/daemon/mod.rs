@@ -120,20 +120,12 @@ impl Setup<'_> {
 /// # Errors
 /// Fails if another daemon listens on the control socket, or if no worker thread can be started.
 pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
-    let Setup {
-        clock,
-        poll,
-        listen_to_engine,
-        check_tags,
-        watch_sites,
-        inbox: (sender, inbox),
-        ..
-    } = setup;
+    let Setup { clock, listen_to_engine, inbox: (sender, inbox), .. } = setup;
     let (config, since) = (Arc::new(setup.config), clock.now());
     let mut supervisor = Supervisor::new(Arc::clone(&clock), Pauses::default());
     let first = View::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
-    let queries = Queries::new(&shared, &clock, poll);
+    let queries = Queries::new(&shared, &clock, setup.poll);
     let listener = WebListener::new(&queries, &sender);
     let handler = requests::handler(Arc::clone(&queries), sender.clone());
     listen(&mut supervisor, &config, handler)?;
@@ -172,8 +164,8 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
         listener.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
-        outdated::follow(&mut supervisor, &daemon.config, &queries, check_tags);
-        sites::ensure(&mut supervisor, &daemon.shared, watch_sites);
+        outdated::follow(&mut supervisor, &daemon.config, &queries, setup.check_tags);
+        sites::ensure(&mut supervisor, &daemon.shared, setup.watch_sites);
         updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
         let Daemon { config, shared, sender, .. } = &daemon;

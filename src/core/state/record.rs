@@ -25,13 +25,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, Utc};
-use serde::{Deserialize, Serialize};
 
 use super::containers::health_baseline::HealthBaseline;
 use super::images::Images;
 use super::snapshots::{DataCopy, DataRecord};
 use super::storage::{checksum, file};
-use super::stored::record::{FORMAT, StoredRecord};
 use crate::decide::plan::{Database, ServiceKey};
 use approvals::Approvals;
 use attempt::Attempt;
@@ -53,9 +51,11 @@ use stops::{Look, Stop};
 use succession::{Succession, Successor};
 use upgrade::Spared;
 
-/// Everything remembered of one service of the configuration. [`StoredRecord`] is its form in the file.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "StoredRecord", into = "StoredRecord")]
+/// The format this renew writes. It reads this one and all before.
+pub(super) const FORMAT: u32 = 1;
+
+/// Everything remembered of one service of the configuration. `state::stored` has its form in the file.
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Record {
     /// The commit of the last change or adoption; empty before the first.
     pub commit: String,
@@ -165,6 +165,16 @@ impl Record {
         Ok(serde_json::from_slice(text).unwrap_or_else(|cause| broken(cause.to_string())))
     }
 
+    /// Returns true if a file does not parse or fails its checksum.
+    pub(super) fn is_broken(text: &[u8]) -> bool {
+        !checksum::is_intact(text) || serde_json::from_slice::<Record>(text).is_err()
+    }
+
+    /// The bytes of the file.
+    pub fn render(&self) -> Vec<u8> {
+        file::render(self)
+    }
+
     /// The entry of a compose service in the current release, to be changed.
     pub fn service_mut(&mut self, key: &ServiceKey) -> Option<&mut ServiceRecord> {
         self.projects.get_mut(&key.project)?.services.get_mut(&key.service)
@@ -204,16 +214,6 @@ impl Record {
     /// Returns true if a change is pending, and the last one was not rolled back.
     pub fn has_untried_change(&self) -> bool {
         !self.pending.changes.is_empty() && !self.went_back
-    }
-
-    /// Returns true if a file does not parse or fails its checksum.
-    pub(super) fn is_broken(text: &[u8]) -> bool {
-        !checksum::is_intact(text) || serde_json::from_slice::<Record>(text).is_err()
-    }
-
-    /// The bytes of the file.
-    pub fn render(&self) -> Vec<u8> {
-        file::render(self)
     }
 
     /// Finds a compose service of the current release.

@@ -4,4 +4,4 @@
 
 pub(super) mod copies;
 mod history;
-pub(super) mod record;
+mod record;

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use chrono::{DateTime, Utc};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::decide::plan::Database;
 use crate::state::containers::health_baseline::HealthBaseline;
+use crate::state::record::FORMAT;
 use crate::state::record::approvals::Approvals;
 use crate::state::record::consent::Consent;
 use crate::state::record::extra_network::ExtraNetwork;
@@ -30,12 +31,21 @@ use crate::state::{
 };
 use renew_base::sys::sha256::sha256;
 
-/// The format this renew writes. It reads this one and all before.
-pub const FORMAT: u32 = 1;
+impl Serialize for Record {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        StoredRecord::from(self.clone()).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Record {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Record, D::Error> {
+        StoredRecord::deserialize(deserializer).map(Record::from)
+    }
+}
 
 /// Its members are the keys of the file. [`Record`] says what they hold.
 #[derive(Serialize, Deserialize)]
-pub struct StoredRecord {
+struct StoredRecord {
     format: FileFormat<FORMAT>,
     #[serde(default)]
     commit: String,
