@@ -38,7 +38,7 @@ fn running(sandbox: &Sandbox, project: &str) -> BTreeMap<String, String> {
     found
 }
 
-fn play(folder: &str, entry: &Value) {
+fn run_commits(folder: &str, entry: &Value) {
     let Some(sandbox) = Sandbox::open() else { return };
     sandbox.publish("base:1");
     sandbox.config(json!([entry]));
@@ -83,10 +83,10 @@ fn play(folder: &str, entry: &Value) {
 
 #[test]
 fn a_named_stack_at_the_top_runs_each_commit() {
-    play(".", &json!({ "name": "app", "compose_files": ["."] }));
+    run_commits(".", &json!({ "name": "app", "compose_files": ["."] }));
 }
 
 #[test]
 fn a_discovered_stack_runs_each_commit() {
-    play("apps/SANDBOX", &json!({ "discover": "apps/*" }));
+    run_commits("apps/SANDBOX", &json!({ "discover": "apps/*" }));
 }

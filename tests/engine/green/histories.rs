@@ -112,7 +112,7 @@ fn start_of_job(sandbox: &Sandbox) -> String {
     sandbox.docker(["inspect", "-f", "{{.State.StartedAt}}", &sandbox.fill("SANDBOX-job-1")])
 }
 
-fn play(seed: u64) {
+fn run_history(seed: u64) {
     let Some(sandbox) = Sandbox::open() else { return };
     let (mut random, mut history) = (Random(seed), History::default());
     sandbox.publish("base:1");
@@ -166,10 +166,10 @@ fn play(seed: u64) {
 fn after_one_approval_every_commit_runs_as_with_compose_by_hand() {
     let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
     match (number("SEED"), number("SEEDS")) {
-        (None, None) => SEEDS.into_iter().for_each(play),
+        (None, None) => SEEDS.into_iter().for_each(run_history),
         (first, count) => {
             let first = first.unwrap_or(1);
-            (first..first + count.unwrap_or(1)).for_each(play);
+            (first..first + count.unwrap_or(1)).for_each(run_history);
         }
     }
 }
